@@ -98,7 +98,7 @@ impl Cluster {
                 Ctx { now: Wall(cluster.now), ids: &mut cluster.ids, out: &mut cluster.out };
             let started = Node::start(boot, &mut ctx);
             cluster.nodes.push(started);
-            cluster.carry_out(node);
+            cluster.apply_effects(node);
             cluster.settle();
         }
         cluster
@@ -107,10 +107,10 @@ impl Cluster {
     fn input(&mut self, node: usize, input: Input<'_>) {
         let mut ctx = Ctx { now: Wall(self.now), ids: &mut self.ids, out: &mut self.out };
         self.nodes[node].handle(input, &mut ctx);
-        self.carry_out(node);
+        self.apply_effects(node);
     }
 
-    fn carry_out(&mut self, node: usize) {
+    fn apply_effects(&mut self, node: usize) {
         let mut effects = std::mem::take(&mut self.out.effects);
         for effect in effects.drain(..) {
             match effect {

@@ -47,7 +47,7 @@ fn masters_with_a_replica_each(bencher: divan::Bencher, (masters, seconds): (u16
 }
 
 #[divan::bench(args = [100, 1_000], sample_size = 1, sample_count = 5)]
-fn the_start_of_a_settled_cluster(bencher: divan::Bencher, masters: u16) {
+fn converged_startup(bencher: divan::Bencher, masters: u16) {
     bencher.bench_local(|| {
         let mut world: World = World::new(settled(masters, 0));
         run(&mut world, 0);
@@ -56,7 +56,7 @@ fn the_start_of_a_settled_cluster(bencher: divan::Bencher, masters: u16) {
 }
 
 #[divan::bench(args = [100, 1_000], sample_size = 1, sample_count = 1)]
-fn the_first_ten_seconds(bencher: divan::Bencher, masters: u16) {
+fn first_ten_seconds(bencher: divan::Bencher, masters: u16) {
     bencher.counter(ItemsCount::new(10_u64)).bench_local(|| {
         let mut world: World = World::new(setup(masters, 0));
         run(&mut world, 10);

@@ -12,7 +12,7 @@ use redis_cluster_sim::node::config::Config;
 use redis_cluster_sim::rng::{Purpose, Seed, Stream};
 use redis_cluster_sim::stage::Stage;
 use redis_cluster_sim::time::{Millis, Span, Time};
-use redis_cluster_sim::world::schedule::{Ground, Schedule};
+use redis_cluster_sim::world::schedule::{NetworkBaseline, Schedule};
 use redis_cluster_sim::world::{Fault, Formation, NodeNo, Setup};
 
 /// The same allocator as the `sim` executable.
@@ -28,9 +28,9 @@ fn main() {
 }
 
 /// Generates a random process or network fault.
-fn fault(draws: &mut Stream) -> Fault {
-    let node = NodeNo(draws.below(NODES));
-    match draws.below(5) {
+fn fault(rng: &mut Stream) -> Fault {
+    let node = NodeNo(rng.below(NODES));
+    match rng.below(5) {
         0 => Fault::Kill(node),
         1 => Fault::Crash(node),
         2 => Fault::Pause(node),
@@ -40,14 +40,14 @@ fn fault(draws: &mut Stream) -> Fault {
 }
 
 /// Generates five faults within twenty seconds, each lasting up to five seconds.
-fn schedule(seed: Seed, ground: &Ground) -> Schedule {
-    let mut draws = seed.stream(Purpose::Schedule, 0, 0);
+fn schedule(seed: Seed, baseline: &NetworkBaseline) -> Schedule {
+    let mut rng = seed.stream(Purpose::Schedule, 0, 0);
     let mut schedule = Schedule::new();
     for _ in 0..FAULTS {
-        let begin = ground.begin + draws.span(Span::secs(4), Span::secs(24));
-        let fault = fault(&mut draws);
-        let undone = fault.undone(ground).expect("every generated fault can be undone");
-        schedule.add(begin + draws.span(Span::millis(200), Span::secs(5)), undone);
+        let begin = baseline.begin + rng.span(Span::secs(4), Span::secs(24));
+        let fault = fault(&mut rng);
+        let undone = fault.undone(baseline).expect("every generated fault can be undone");
+        schedule.add(begin + rng.span(Span::millis(200), Span::secs(5)), undone);
         schedule.add(begin, fault);
     }
     schedule
@@ -58,11 +58,11 @@ fn run(seed: Seed, to_the_end: bool) -> bool {
     let config = Config { port: 7000, node_timeout: Millis(2_000), ..Config::default() };
     let formed = Some(Formation::even(3, 1).settled());
     let mut stage = Stage::new(Setup { formed, ..Setup::cluster(seed, 3, 1, &config) });
-    let faults = schedule(seed, &Ground::of(&stage.world));
+    let faults = schedule(seed, &NetworkBaseline::of(&stage.world));
     stage.schedule(faults);
     match to_the_end {
-        true => stage.run_until(MINUTE).map(|()| stage.is_at_rest()),
-        false => stage.run_until_rest(MINUTE),
+        true => stage.run_until(MINUTE).map(|()| stage.is_quiescent()),
+        false => stage.run_until_quiescent(MINUTE),
     }
     .expect("no budget is set")
 }

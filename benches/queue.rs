@@ -15,11 +15,11 @@ const HOLDS: u64 = 10_000;
 
 /// Returns a sample of delays: mostly network latencies, with some long timeouts.
 fn delays() -> Vec<Span> {
-    let mut draws = Seed(1).small_stream(Purpose::Latency, 0, 0);
+    let mut rng = Seed(1).small_stream(Purpose::Latency, 0, 0);
     (0..4_096)
         .map(|n| match n % 10 {
-            0 => draws.span(Span::millis(1), Span::secs(15)),
-            _ => draws.span(Span::micros(200), Span::millis(1)),
+            0 => rng.span(Span::millis(1), Span::secs(15)),
+            _ => rng.span(Span::micros(200), Span::millis(1)),
         })
         .collect()
 }
@@ -45,7 +45,7 @@ fn hold(bencher: divan::Bencher, pending: u64) {
 
 #[divan::bench(args = [10, 1_000, 10_000])]
 fn hold_ticks(bencher: divan::Bencher, pending: u64) {
-    let mut draws = Seed(1).small_stream(Purpose::Loop, 0, 0);
+    let mut rng = Seed(1).small_stream(Purpose::Loop, 0, 0);
     let (mut lane, mut next) = (Lane::default(), 0);
     let mut push = |lane: &mut Lane<u64>, at: Time| {
         next += 1;
@@ -55,7 +55,7 @@ fn hold_ticks(bencher: divan::Bencher, pending: u64) {
     bencher.counter(ItemsCount::new(HOLDS)).bench_local(|| {
         for _ in 0..HOLDS {
             if let Some((key, _)) = lane.pop() {
-                let period = draws.span(Span::micros(100_300), Span::micros(100_800));
+                let period = rng.span(Span::micros(100_300), Span::micros(100_800));
                 push(&mut lane, key.at + period);
             }
         }

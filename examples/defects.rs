@@ -28,9 +28,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     let real: BTreeSet<Signature> = real.map(|(signature, _)| signature).collect();
 
     println!("| defect | violates | cases | steps |\n|---|---|---|---|");
-    let is_asked_for =
+    let is_selected =
         |defect: &&Defect| names.is_empty() || names.iter().any(|name| name == defect.name());
-    for &defect in Defect::ALL.iter().filter(is_asked_for) {
+    for &defect in Defect::ALL.iter().filter(is_selected) {
         let row = match first(defect, &real).map_err(|rejected| rejected.render())? {
             Some((signature, plans, steps)) => {
                 format!("`{}`: {} | {plans} | {steps}", signature.invariant, signature.way)

@@ -9,13 +9,13 @@ use std::process::{self, ExitCode};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The exit code after a panic, even in a build with `panic = "abort"`.
-const BUG: i32 = 101;
+const PANIC_EXIT_CODE: i32 = 101;
 
 fn main() -> ExitCode {
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |bug| {
         report(bug);
-        process::exit(BUG);
+        process::exit(PANIC_EXIT_CODE);
     }));
     redis_cluster_sim::cli::main()
 }

@@ -11,36 +11,36 @@ pub const GLOSSARY: &str = include_str!("../lessons/words.toml");
 
 /// A built-in scenario or lesson.
 #[derive(Debug, Clone, Copy)]
-pub struct Shipped {
+pub struct BuiltIn {
     file: &'static File<'static>,
-    folder: &'static str,
+    prefix: &'static str,
 }
 
-impl Shipped {
+impl BuiltIn {
     /// Returns all built-in scenarios: top-level ones first, then subdirectories, then lessons.
-    pub fn all() -> impl Iterator<Item = Shipped> {
-        let of = |folder| move |file| Shipped { file, folder };
+    pub fn all() -> impl Iterator<Item = BuiltIn> {
+        let of = |folder| move |file| BuiltIn { file, prefix: folder };
         let scenarios = SCENARIOS.files().chain(SCENARIOS.dirs().flat_map(Dir::files)).map(of(""));
-        scenarios.chain(Shipped::lessons())
+        scenarios.chain(BuiltIn::lessons())
     }
 
     /// Returns the lessons in order.
-    pub fn lessons() -> impl Iterator<Item = Shipped> {
+    pub fn lessons() -> impl Iterator<Item = BuiltIn> {
         let is_lesson = |file: &&File<'_>| !file.path().ends_with("words.toml");
-        LESSONS.files().filter(is_lesson).map(|file| Shipped { file, folder: "lessons/" })
+        LESSONS.files().filter(is_lesson).map(|file| BuiltIn { file, prefix: "lessons/" })
     }
 
     /// Looks up a scenario by its name, without the `@`.
     #[must_use]
-    pub fn named(name: &str) -> Option<Shipped> {
-        Shipped::all().find(|shipped| shipped.name() == name)
+    pub fn named(name: &str) -> Option<BuiltIn> {
+        BuiltIn::all().find(|shipped| shipped.name() == name)
     }
 
     /// Returns the scenario's name: its relative path without the extension.
     #[must_use]
     pub fn name(&self) -> String {
         let path = self.file.path().with_extension("").to_string_lossy().replace('\\', "/");
-        format!("{}{path}", self.folder)
+        format!("{}{path}", self.prefix)
     }
 
     /// Returns the scenario's title, or an empty string if it has none.
@@ -65,11 +65,11 @@ mod tests {
     use crate::{Options, Silence, Span, Time, load, run};
 
     #[test]
-    fn each_has_a_name_and_a_title() {
-        assert!(Shipped::named("found/refused_for_ever").is_some());
-        assert!(Shipped::named("lessons/words").is_none());
-        assert_eq!(Shipped::lessons().count(), 13);
-        assert!(Shipped::all().all(|shipped| !shipped.title().is_empty()));
+    fn every_built_in_has_a_name_and_title() {
+        assert!(BuiltIn::named("found/refused_for_ever").is_some());
+        assert!(BuiltIn::named("lessons/words").is_none());
+        assert_eq!(BuiltIn::lessons().count(), 13);
+        assert!(BuiltIn::all().all(|shipped| !shipped.title().is_empty()));
     }
 
     fn fingerprint(name: &str, text: &[u8]) -> u64 {
@@ -81,9 +81,9 @@ mod tests {
 
     #[test]
     #[ignore = "slow: cargo test --lib shipped:: -- --ignored"]
-    fn a_scenario_that_is_written_again_runs_as_before() {
+    fn reserialised_scenarios_keep_their_fingerprint() {
         let mut count = 0;
-        for shipped in Shipped::all() {
+        for shipped in BuiltIn::all() {
             let name = shipped.name();
             if name.starts_with("found/") || name.starts_with("lessons/") {
                 continue;

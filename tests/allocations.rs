@@ -15,7 +15,7 @@ use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 /// Returns the number of packets and allocations during one minute of an idle cluster.
-fn a_minute_of(masters: u16, replicas_each: u16) -> (u64, usize) {
+fn measure_idle_minute(masters: u16, replicas_each: u16) -> (u64, usize) {
     let config = Config { port: 7000, node_timeout: Millis(5_000), ..Config::default() };
     let mut world: World = World::new(Setup::cluster(Seed(1), masters, replicas_each, &config));
     world.run_until(world.now() + Span::secs(120)).unwrap();
@@ -28,11 +28,11 @@ fn a_minute_of(masters: u16, replicas_each: u16) -> (u64, usize) {
 
 #[test]
 fn an_idle_cluster_allocates_nothing() {
-    let (packets, allocations) = a_minute_of(30, 0);
+    let (packets, allocations) = measure_idle_minute(30, 0);
     assert!(packets > 30_000, "{packets}");
     assert_eq!(allocations, 0);
     // With replicas, the replication backlogs of the masters still grow.
-    let (packets, allocations) = a_minute_of(15, 1);
+    let (packets, allocations) = measure_idle_minute(15, 1);
     assert!(packets > 30_000, "{packets}");
     assert!(allocations <= 30, "{allocations} allocations for {packets} packets");
 }

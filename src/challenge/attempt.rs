@@ -1,8 +1,8 @@
 //! Judges an attempt by running the challenge's scenario with the player's steps inserted.
 
-use crate::challenge::tool::looks;
+use crate::challenge::tool::is_read_only;
 use crate::challenge::{Challenge, steps};
-use sim_runner::lesson::{line, written};
+use sim_runner::lesson::{line, to_toml};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{Ending, Silence};
 use sim_runner::story::timeline::Timeline;
@@ -11,7 +11,7 @@ use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::ScriptStep;
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
-use sim_scenario::source::{Bytes, Source};
+use sim_scenario::source::{ByteSpan, Source};
 use sim_scenario::units::{self, human};
 use sim_scenario::{load, parse, reject};
 use sim_store::time::Span;
@@ -21,14 +21,14 @@ const MOMENTS_MAX: usize = 6;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AttemptResult {
-    Done(Feat),
+    Done(ChallengeSolution),
     /// The goal was not reached. The string explains why.
     NotYet(String),
 }
 
 /// A successful attempt at a challenge.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Feat {
+pub struct ChallengeSolution {
     pub steps: usize,
     /// The key events of the run, with times relative to the first fault or command.
     pub moments: Vec<(Span, String)>,
@@ -40,13 +40,13 @@ pub(super) struct PlayerStep {
     /// The time at which the step runs, relative to the start of the script.
     at: Span,
     text: String,
-    span: Bytes,
+    span: ByteSpan,
 }
 
 /// Returns the steps in `plan` that are not part of the challenge's own scenario.
-pub(super) fn added(challenge: &Challenge, plan: &Plan) -> Result<Vec<PlayerStep>, Box<Rejected>> {
-    let ground = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
-    let mut given: Vec<Vec<String>> = ground.steps.iter().map(|step| step.lines()).collect();
+pub(super) fn added_steps(challenge: &Challenge, plan: &Plan) -> Result<Vec<PlayerStep>, Box<Rejected>> {
+    let base = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
+    let mut given: Vec<Vec<String>> = base.steps.iter().map(|step| step.lines()).collect();
     let mut clock = Span::ZERO;
     let mut found = Vec::new();
     for step in &plan.steps {
@@ -57,7 +57,7 @@ pub(super) fn added(challenge: &Challenge, plan: &Plan) -> Result<Vec<PlayerStep
         // Input lines of an interactive redis-cli session are part of the same step.
         let typed = step.lines().into_iter().skip(1);
         let text = std::iter::once(step.text.clone()).chain(typed).collect::<Vec<_>>().join("\n");
-        if let Some(pause) = pause(&text) {
+        if let Some(pause) = wait_duration(&text) {
             clock = clock + pause;
             continue;
         }
@@ -68,12 +68,12 @@ pub(super) fn added(challenge: &Challenge, plan: &Plan) -> Result<Vec<PlayerStep
 }
 
 /// Returns the duration of a plain `wait` step, or `None` for any other step.
-pub(super) fn pause(text: &str) -> Option<Span> {
+pub(super) fn wait_duration(text: &str) -> Option<Span> {
     units::positive(text.strip_prefix("wait ")?.trim()).ok()
 }
 
 /// Parses one step per line, skipping blank lines and comments.
-pub(super) fn listed(name: &str, lines: &str) -> Result<(Vec<PlayerStep>, Source), Box<Rejected>> {
+pub(super) fn parse_steps(name: &str, lines: &str) -> Result<(Vec<PlayerStep>, Source), Box<Rejected>> {
     let mut clock = Span::ZERO;
     let mut found = Vec::new();
     let mut begin = 0;
@@ -85,7 +85,7 @@ pub(super) fn listed(name: &str, lines: &str) -> Result<(Vec<PlayerStep>, Source
         if text.is_empty() || text.starts_with('#') {
             continue;
         }
-        if let Some(pause) = pause(text) {
+        if let Some(pause) = wait_duration(text) {
             clock = clock + pause;
             continue;
         }
@@ -95,11 +95,11 @@ pub(super) fn listed(name: &str, lines: &str) -> Result<(Vec<PlayerStep>, Source
                 match units::positive(time) {
                     Ok(after) => (after, step.trim()),
                     Err(error) => {
-                        let mistake =
+                        let diagnostic =
                             Diagnostic::new(error.problem, span, "expected `after 5s STEP`");
                         return reject(
                             Source::new(name, lines),
-                            vec![mistake.maybe_hint(error.hint)],
+                            vec![diagnostic.maybe_hint(error.hint)],
                         );
                     }
                 }
@@ -114,21 +114,21 @@ pub(super) fn listed(name: &str, lines: &str) -> Result<(Vec<PlayerStep>, Source
 /// Runs the challenge with the player's steps and checks whether the goal was reached.
 pub(super) fn judge(
     challenge: &Challenge,
-    mut own: Vec<PlayerStep>,
+    mut player_steps: Vec<PlayerStep>,
     source: Source,
 ) -> Result<AttemptResult, Box<Rejected>> {
     let mut file = parse(&challenge.name, challenge.ground.as_bytes(), &[])?;
-    let ground = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
-    let nodes = ground.roster.names();
+    let base = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
+    let nodes = base.roster.names();
     let end = challenge.lasts;
-    let mistakes: Vec<Diagnostic> =
-        own.iter().filter_map(|step| mistake(challenge, step, &nodes, end)).collect();
-    if !mistakes.is_empty() {
-        return reject(source, mistakes);
+    let errors: Vec<Diagnostic> =
+        player_steps.iter().filter_map(|step| check_step(challenge, step, &nodes, end)).collect();
+    if !errors.is_empty() {
+        return reject(source, errors);
     }
-    own.sort_by_key(|step| step.at);
+    player_steps.sort_by_key(|step| step.at);
     let script = &mut file.script.value.steps;
-    for step in &own {
+    for step in &player_steps {
         // Insert each step where the playground would, so that this run is identical to the one the
         // player watched.
         let at = step.at.max(Span::millis(1));
@@ -137,15 +137,15 @@ pub(super) fn judge(
         script.insert(place, line(&format!("after {} {}", human(at), step.text)));
     }
     script.extend(challenge.steps.iter().map(|step| line(step)));
-    let plan = load(&challenge.name, written(&file)?.as_bytes(), &[])?;
+    let plan = load(&challenge.name, to_toml(&file)?.as_bytes(), &[])?;
     let options =
-        Options { without_logs: true, judged: challenge.breaks.is_some(), ..Options::default() };
+        Options { without_logs: true, judged: challenge.target_invariant.is_some(), ..Options::default() };
     let story = Story::of(&plan, &options, &mut Silence);
-    if let Some(why) = missing(challenge, &plan, &story) {
+    if let Some(why) = unmet_goal(challenge, &plan, &story) {
         return Ok(AttemptResult::NotYet(why));
     }
-    let deeds = own.iter().filter(|step| !looks(&step.text, &nodes));
-    Ok(AttemptResult::Done(Feat { steps: deeds.count(), moments: summary(challenge, &story) }))
+    let scored = player_steps.iter().filter(|step| !is_read_only(&step.text, &nodes));
+    Ok(AttemptResult::Done(ChallengeSolution { steps: scored.count(), moments: summary(challenge, &story) }))
 }
 
 /// Returns the delay of an `after` step.
@@ -155,22 +155,22 @@ fn due(step: &ScriptStep) -> Option<Span> {
 }
 
 /// Returns an error if the step is not allowed or is scheduled after the time limit.
-fn mistake(
+fn check_step(
     challenge: &Challenge,
     step: &PlayerStep,
     nodes: &[String],
     end: Span,
 ) -> Option<Diagnostic> {
-    if !looks(&step.text, nodes) && !challenge.tools.iter().any(|tool| tool.fits(&step.text, nodes))
+    if !is_read_only(&step.text, nodes) && !challenge.tools.iter().any(|tool| tool.matches(&step.text, nodes))
     {
         let tools: Vec<String> = challenge.tools.iter().map(|tool| format!("`{tool}`")).collect();
         let label = format!("expected {}", tools.join(" or "));
-        let mistake = Diagnostic::new(
+        let diagnostic = Diagnostic::new(
             "this step is not allowed in this challenge",
             step.span.clone(),
             label,
         );
-        return Some(mistake.hint(format!("the nodes are {}", nodes.join(", "))));
+        return Some(diagnostic.hint(format!("the nodes are {}", nodes.join(", "))));
     }
     let message = format!("this step is too late: the challenge ends after {}", human(end));
     (step.at >= end)
@@ -178,13 +178,13 @@ fn mistake(
 }
 
 /// Returns the reason why the run missed the goal, or `None` if it reached the goal.
-fn missing(challenge: &Challenge, plan: &Plan, story: &Story<'_>) -> Option<String> {
+fn unmet_goal(challenge: &Challenge, plan: &Plan, story: &Story<'_>) -> Option<String> {
     let summary = &story.summary;
     if let Some(failure) = &summary.failure {
         let step = plan.steps.iter().find(|step| step.span.contains(&failure.span.start));
         let step = step.map_or("", |step| step.text.as_str());
-        let is_asked = challenge.steps.iter().any(|asked| asked == step);
-        let condition = step.strip_prefix("expect ").filter(|_| is_asked);
+        let is_goal = challenge.steps.iter().any(|asked| asked == step);
+        let condition = step.strip_prefix("expect ").filter(|_| is_goal);
         return Some(match condition {
             Some(condition) => format!("the goal requires `{condition}`, but {}", failure.finding()),
             None => format!("step `{step}` failed: {}, {}", failure.message, failure.label),
@@ -193,9 +193,9 @@ fn missing(challenge: &Challenge, plan: &Plan, story: &Story<'_>) -> Option<Stri
     if summary.ending != Ending::Done {
         return Some(format!("the run ended early: {}", summary.ending.word()));
     }
-    let invariant = challenge.breaks?;
-    let is_broken = story.breaches.iter().any(|breach| breach.invariant == invariant);
-    (!is_broken).then(|| format!("the invariant still holds: {}", invariant.sentence()))
+    let invariant = challenge.target_invariant?;
+    let is_violated = story.breaches.iter().any(|breach| breach.invariant == invariant);
+    (!is_violated).then(|| format!("the invariant still holds: {}", invariant.description()))
 }
 
 /// Summarises a solution as its named timeline events, plus the violation of the target invariant.
@@ -203,25 +203,25 @@ fn summary(challenge: &Challenge, story: &Story<'_>) -> Vec<(Span, String)> {
     let Timeline { names, zero, .. } = Timeline::of(story);
     let all = moments(story);
     let named = all.iter().filter(|moment| moment.name.is_some());
-    let mut told: Vec<(Span, String)> =
+    let mut events: Vec<(Span, String)> =
         named.map(|moment| (moment.at.since(zero), moment.text.clone())).collect();
     // If there are too many events, keep the first and last few.
-    if let Some(surplus) = told.len().checked_sub(MOMENTS_MAX) {
-        told.drain(MOMENTS_MAX / 2..MOMENTS_MAX / 2 + surplus);
+    if let Some(surplus) = events.len().checked_sub(MOMENTS_MAX) {
+        events.drain(MOMENTS_MAX / 2..MOMENTS_MAX / 2 + surplus);
     }
-    let broken = story.breaches.iter().find(|breach| Some(breach.invariant) == challenge.breaks);
-    if let Some(breach) = broken {
+    let violation = story.breaches.iter().find(|breach| Some(breach.invariant) == challenge.target_invariant);
+    if let Some(breach) = violation {
         let nodes = match breach.nodes.as_slice() {
             [] => String::new(),
             nodes => format!(" ({})", names.list(nodes)),
         };
-        let place = told.partition_point(|(at, _)| *at <= breach.at.since(zero));
-        told.insert(place, (breach.at.since(zero), format!("{}{nodes}", breach.way)));
+        let place = events.partition_point(|(at, _)| *at <= breach.at.since(zero));
+        events.insert(place, (breach.at.since(zero), format!("{}{nodes}", breach.way)));
     }
-    told
+    events
 }
 
-impl Feat {
+impl ChallengeSolution {
     /// Returns a sentence that compares this solution with the best known step count.
     #[must_use]
     pub fn sentence(&self, best: usize) -> String {

@@ -5,10 +5,10 @@ use std::str::FromStr;
 
 use thiserror::Error;
 
-use crate::challenge::{Challenge, NoChallenge};
+use crate::challenge::{Challenge, ChallengeError};
 
 /// The version of the link format. Increment this whenever the meaning of a link changes.
-const FORM: u32 = 1;
+const LINK_VERSION: u32 = 1;
 /// The largest step count accepted in a link.
 const STEPS_MAX: usize = 1_000;
 
@@ -28,7 +28,7 @@ pub enum BadLink {
     #[error("this challenge link is incomplete or invalid")]
     Damaged,
     #[error(transparent)]
-    Challenge(#[from] NoChallenge),
+    Challenge(#[from] ChallengeError),
 }
 
 impl BadLink {
@@ -45,7 +45,7 @@ impl BadLink {
 
 impl fmt::Display for ChallengeLink {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{FORM}.{}", self.challenge)?;
+        write!(f, "{LINK_VERSION}.{}", self.challenge)?;
         self.steps.map_or(Ok(()), |steps| write!(f, ".{steps}"))
     }
 }
@@ -55,11 +55,11 @@ impl FromStr for ChallengeLink {
 
     fn from_str(text: &str) -> Result<ChallengeLink, BadLink> {
         let mut parts = text.split('.');
-        let form: u32 = parts.next().and_then(|form| form.parse().ok()).ok_or(BadLink::Damaged)?;
-        if form > FORM {
+        let version: u32 = parts.next().and_then(|version| version.parse().ok()).ok_or(BadLink::Damaged)?;
+        if version > LINK_VERSION {
             return Err(BadLink::Later);
         }
-        let name = parts.next().filter(|name| form == FORM && !name.is_empty());
+        let name = parts.next().filter(|name| version == LINK_VERSION && !name.is_empty());
         let name = name.ok_or(BadLink::Damaged)?;
         let steps = match parts.next() {
             None => None,
@@ -80,13 +80,13 @@ impl FromStr for ChallengeLink {
 mod tests {
     use super::*;
 
-    fn said(text: &str) -> String {
+    fn error_text(text: &str) -> String {
         let error = text.parse::<ChallengeLink>().expect_err("the link should be rejected");
         format!("{error}; {}", error.hint())
     }
 
     #[test]
-    fn a_link_leads_where_it_was_written() {
+    fn link_round_trips() {
         for steps in [None, Some(3)] {
             let link = ChallengeLink { challenge: "lost-write".to_owned(), steps };
             assert_eq!(link.to_string().parse::<ChallengeLink>().unwrap(), link);
@@ -94,8 +94,8 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_leads_nowhere_says_why() {
-        assert!(said("2.lost-write.3").starts_with("this link was created by a newer version"));
+    fn invalid_link_reports_the_reason() {
+        assert!(error_text("2.lost-write.3").starts_with("this link was created by a newer version"));
         for damaged in [
             "",
             "1",
@@ -106,12 +106,12 @@ mod tests {
             "1.lost-write.0",
             "1.lost-write.3.4",
         ] {
-            assert!(said(damaged).contains("incomplete or invalid"), "{damaged}");
+            assert!(error_text(damaged).contains("incomplete or invalid"), "{damaged}");
         }
         assert_eq!(
-            said("1.lost-wirte"),
+            error_text("1.lost-wirte"),
             "unknown challenge `lost-wirte`; did you mean `lost-write`?"
         );
-        assert!(said("1.pineapple").contains("one of: one-kill, lost-write, "));
+        assert!(error_text("1.pineapple").contains("one of: one-kill, lost-write, "));
     }
 }

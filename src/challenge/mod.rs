@@ -8,7 +8,7 @@ mod attempt;
 mod link;
 mod tool;
 
-pub use attempt::{AttemptResult, Feat};
+pub use attempt::{AttemptResult, ChallengeSolution};
 pub use link::{BadLink, ChallengeLink};
 pub use tool::PlayerTool;
 
@@ -50,7 +50,7 @@ pub struct Challenge {
     /// Steps that run after the player's steps and must succeed.
     steps: Vec<String>,
     /// The invariant that a solution must violate, if any.
-    breaks: Option<Invariant>,
+    target_invariant: Option<Invariant>,
 }
 
 #[derive(Deserialize)]
@@ -67,20 +67,20 @@ struct ChallengeTable {
 
 /// An error from looking up a challenge.
 #[derive(Debug, Error)]
-pub enum NoChallenge {
+pub enum ChallengeError {
     #[error("unknown challenge `{0}`")]
     Unknown(String),
     #[error("failed to parse challenge `{0}`: {1}")]
     Damaged(String, String),
 }
 
-impl NoChallenge {
+impl ChallengeError {
     /// Returns a hint that suggests a similar name or lists all valid names.
     #[must_use]
     pub fn hint(&self) -> String {
         let all: Vec<&str> = names().collect();
         match self {
-            NoChallenge::Unknown(name) if nearest(name, all.iter().copied()).is_some() => {
+            ChallengeError::Unknown(name) if nearest(name, all.iter().copied()).is_some() => {
                 format!("did you mean `{}`?", nearest(name, all).unwrap_or_default())
             }
             _ => format!("one of: {}", all.join(", ")),
@@ -103,7 +103,7 @@ impl Challenge {
     ///
     /// # Errors
     /// Returns an error if a challenge file is invalid.
-    pub fn all() -> Result<Vec<Challenge>, NoChallenge> {
+    pub fn all() -> Result<Vec<Challenge>, ChallengeError> {
         names().map(Challenge::named).collect()
     }
 
@@ -111,23 +111,23 @@ impl Challenge {
     ///
     /// # Errors
     /// Returns an error if the challenge does not exist or its file is invalid.
-    pub fn named(asked: &str) -> Result<Challenge, NoChallenge> {
-        let is_it = |(number, name): &(usize, &str)| *name == asked || number.to_string() == asked;
-        let found = (1..).zip(names()).find(is_it);
-        let (number, name) = found.ok_or_else(|| NoChallenge::Unknown(asked.to_owned()))?;
+    pub fn named(query: &str) -> Result<Challenge, ChallengeError> {
+        let is_match = |(number, name): &(usize, &str)| *name == query || number.to_string() == query;
+        let found = (1..).zip(names()).find(is_match);
+        let (number, name) = found.ok_or_else(|| ChallengeError::Unknown(query.to_owned()))?;
         let mut files = CHALLENGES.files();
         let file =
             files.find(|file| file.path().to_string_lossy().ends_with(&format!("-{name}.toml")));
         let text = file.and_then(|file| file.contents_utf8()).unwrap_or_default();
         Challenge::read(number, name, text)
-            .map_err(|problem| NoChallenge::Damaged(name.to_owned(), problem))
+            .map_err(|problem| ChallengeError::Damaged(name.to_owned(), problem))
     }
 
     fn read(number: usize, name: &str, text: &str) -> Result<Challenge, String> {
-        let mut ground: DocumentMut =
+        let mut base: DocumentMut =
             text.parse().map_err(|error: toml_edit::TomlError| error.to_string())?;
-        ground.remove("challenge");
-        let ground = ground.to_string();
+        base.remove("challenge");
+        let base = base.to_string();
         let all: toml::Table = text.parse().map_err(|error: toml::de::Error| error.to_string())?;
         let title = all.get("title").and_then(toml::Value::as_str).unwrap_or_default().to_owned();
         let table = all.get("challenge").cloned().ok_or("missing `[challenge]` table")?;
@@ -139,8 +139,8 @@ impl Challenge {
             }
             None => None,
         };
-        let script = load(name, ground.as_bytes(), &[]).map_err(|rejected| rejected.to_string())?;
-        let pauses = script.steps.iter().filter_map(|step| attempt::pause(&step.text));
+        let script = load(name, base.as_bytes(), &[]).map_err(|rejected| rejected.to_string())?;
+        let pauses = script.steps.iter().filter_map(|step| attempt::wait_duration(&step.text));
         let one_line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
         Ok(Challenge {
             number,
@@ -151,9 +151,9 @@ impl Challenge {
             why: one_line(&table.why),
             solution: table.solution,
             lasts: pauses.fold(Span::ZERO, |all, pause| all + pause),
-            ground,
+            ground: base,
             steps: table.steps,
-            breaks,
+            target_invariant: breaks,
         })
     }
 
@@ -177,7 +177,7 @@ impl Challenge {
     /// allow.
     pub fn judge(&self, name: &str, text: &[u8]) -> Result<AttemptResult, Box<Rejected>> {
         let plan = load(name, text, &[])?;
-        attempt::judge(self, attempt::added(self, &plan)?, plan.source)
+        attempt::judge(self, attempt::added_steps(self, &plan)?, plan.source)
     }
 
     /// Judges a list of steps, given one per line.
@@ -185,7 +185,7 @@ impl Challenge {
     /// # Errors
     /// Returns an error if the challenge does not allow one of the steps.
     pub fn judge_steps(&self, name: &str, lines: &str) -> Result<AttemptResult, Box<Rejected>> {
-        let (steps, source) = attempt::listed(name, lines)?;
+        let (steps, source) = attempt::parse_steps(name, lines)?;
         attempt::judge(self, steps, source)
     }
 }

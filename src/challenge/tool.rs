@@ -6,7 +6,7 @@ use std::fmt;
 use sim_scenario::units;
 
 /// Read-only commands, which are always allowed and do not count towards the score.
-const LOOKS: [&str; 10] = [
+const READ_ONLY_STEPS: [&str; 10] = [
     "redis-cli -p NODE cluster nodes",
     "redis-cli -p NODE cluster info",
     "redis-cli -p NODE cluster slots",
@@ -32,7 +32,7 @@ impl PlayerTool {
 
     /// Returns true if `step` matches this pattern. `nodes` lists the valid node names.
     #[must_use]
-    pub fn fits(&self, step: &str, nodes: &[String]) -> bool {
+    pub fn matches(&self, step: &str, nodes: &[String]) -> bool {
         // Ignore `-c`, which only makes redis-cli follow redirections.
         let mut words = step.split_whitespace().filter(|&word| word != "-c");
         let is_node = |word: &str| nodes.iter().any(|node| node == word);
@@ -49,9 +49,9 @@ impl PlayerTool {
             "WORD" => word.chars().all(|c| c.is_ascii_alphanumeric() || "_:.".contains(c)),
             _ => pattern.eq_ignore_ascii_case(word),
         };
-        let is_alike =
+        let all_match =
             self.0.split(' ').all(|pattern| words.next().is_some_and(|word| fits(pattern, word)));
-        is_alike && words.next().is_none()
+        all_match && words.next().is_none()
     }
 }
 
@@ -67,8 +67,8 @@ fn is_id(word: &str) -> bool {
 }
 
 /// Returns true if `step` is one of the read-only commands.
-pub(super) fn looks(step: &str, nodes: &[String]) -> bool {
-    LOOKS.iter().any(|look| PlayerTool::new(look).fits(step, nodes))
+pub(super) fn is_read_only(step: &str, nodes: &[String]) -> bool {
+    READ_ONLY_STEPS.iter().any(|look| PlayerTool::new(look).matches(step, nodes))
 }
 
 #[cfg(test)]
@@ -76,11 +76,11 @@ mod tests {
     use super::*;
 
     fn fits(tool: &str, step: &str) -> bool {
-        PlayerTool::new(tool).fits(step, &["7000".to_owned(), "7001".to_owned()])
+        PlayerTool::new(tool).matches(step, &["7000".to_owned(), "7001".to_owned()])
     }
 
     #[test]
-    fn a_tool_does_one_thing_to_one_node() {
+    fn pattern_matches_exactly_one_node() {
         assert!(fits("kill NODE", "kill 7000"));
         for other in
             ["kill 7000 7001", "kill all", "kill zone a", "kill 7002", "kill 7000 for 1s", "kill"]
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn no_other_command_gets_through() {
+    fn pattern_rejects_other_commands() {
         let tool = "redis-cli -p NODE cluster forget {NODE.id}";
         assert!(fits(tool, "redis-cli -p 7000 CLUSTER FORGET {7001.id}"));
         let id = "9f876cbd724438705f7a5ee8bfda9c4d7999aaba";

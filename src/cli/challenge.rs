@@ -3,28 +3,28 @@
 use std::io;
 use std::path::Path;
 
-use crate::challenge::{AttemptResult, Challenge, NoChallenge, steps};
+use crate::challenge::{AttemptResult, Challenge, ChallengeError, steps};
 use crate::cli::args::ChallengeArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::{name, text};
 use crate::cli::new::write_new;
 use crate::cli::terminal::width;
-use sim_runner::report::lesson::Sheet;
-use sim_runner::story::telling::duration;
+use sim_runner::report::lesson::LessonWriter;
+use sim_runner::story::narration::duration;
 use sim_scenario::visible::Visible;
 
-impl From<NoChallenge> for CliError {
-    fn from(error: NoChallenge) -> CliError {
+impl From<ChallengeError> for CliError {
+    fn from(error: ChallengeError) -> CliError {
         CliError::Usage(error.to_string(), error.hint())
     }
 }
 
 pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
-    let mut sheet = Sheet { out, width: width() };
-    let Some(asked) = &args.challenge else { return list(&mut sheet) };
-    let challenge = Challenge::named(asked)?;
+    let mut sheet = LessonWriter { out, width: width() };
+    let Some(requested) = &args.challenge else { return list(&mut sheet) };
+    let challenge = Challenge::named(requested)?;
     let attempt = match (&args.export, &args.solution) {
-        (Some(file), _) => return write_ground(&challenge, file, sheet.out),
+        (Some(file), _) => return export(&challenge, file, sheet.out),
         (None, Some(file)) => challenge.judge(&name(file), &text(file)?),
         (None, None) if args.steps.is_empty() => return describe(&challenge, &mut sheet),
         (None, None) => challenge.judge_steps("your steps", &args.steps.join("\n")),
@@ -32,7 +32,7 @@ pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
     match attempt.map_err(CliError::Rejected)? {
         AttemptResult::NotYet(why) => {
             sheet.paragraph(&format!("Not yet: {why}."))?;
-            Ok(ExitStatus::Unexpected)
+            Ok(ExitStatus::Failure)
         }
         AttemptResult::Done(feat) => {
             sheet.heading(&feat.sentence(challenge.best()))?;
@@ -41,48 +41,48 @@ pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
             }
             sheet.heading("Why")?;
             sheet.paragraph(&challenge.why)?;
-            Ok(ExitStatus::Fine)
+            Ok(ExitStatus::Success)
         }
     }
 }
 
-fn list(sheet: &mut Sheet<'_>) -> CliResult {
-    for its in Challenge::all()? {
-        writeln!(sheet.out, "{:>2}  {:<15} {}", its.number, its.name, its.line())?;
+fn list(sheet: &mut LessonWriter<'_>) -> CliResult {
+    for challenge in Challenge::all()? {
+        writeln!(sheet.out, "{:>2}  {:<15} {}", challenge.number, challenge.name, challenge.line())?;
     }
     writeln!(sheet.out, "\nRun `sim challenge 1` to see the first challenge.")?;
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
-fn describe(its: &Challenge, sheet: &mut Sheet<'_>) -> CliResult {
-    sheet.heading(&its.title)?;
-    sheet.paragraph(&its.task)?;
+fn describe(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult {
+    sheet.heading(&challenge.title)?;
+    sheet.paragraph(&challenge.task)?;
     sheet.heading("Allowed steps")?;
-    for tool in &its.tools {
+    for tool in &challenge.tools {
         sheet.point(&tool.to_string())?;
     }
-    let (time, best) = (duration(its.lasts), steps(its.best()));
+    let (time, best) = (duration(challenge.lasts), steps(challenge.best()));
     sheet.paragraph(&format!("Time limit: {time}. Best known solution: {best}."))?;
-    let example = its.tools.first().map(ToString::to_string).unwrap_or_default();
+    let example = challenge.tools.first().map(ToString::to_string).unwrap_or_default();
     let example = example.replacen("NODE", "7000", 1);
-    writeln!(sheet.out, "\n  sim challenge {} \"after 5s {example}\"", its.name)?;
+    writeln!(sheet.out, "\n  sim challenge {} \"after 5s {example}\"", challenge.name)?;
     writeln!(
         sheet.out,
         "  sim challenge {} --export mine.toml   # the cluster as a scenario",
-        its.name
+        challenge.name
     )?;
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
-fn write_ground(its: &Challenge, file: &Path, out: &mut dyn io::Write) -> CliResult {
-    if let Some(name) = write_new(file, &its.ground, out)? {
+fn export(challenge: &Challenge, file: &Path, out: &mut dyn io::Write) -> CliResult {
+    if let Some(name) = write_new(file, &challenge.ground, out)? {
         writeln!(
             out,
             "Created {0}. Add your steps before its last `wait`, then run:\n  sim challenge \
                 {1} --solution {0}",
             Visible(&name),
-            its.name
+            challenge.name
         )?;
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }

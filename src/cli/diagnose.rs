@@ -4,7 +4,7 @@ use std::io;
 
 use crate::cli::args::{DiagnoseArgs, DiagnoseFormat};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::load::{listing, name, tell};
+use crate::cli::load::{listing, name, print_notes};
 use sim_scenario::draft;
 use sim_tools::diagnosis::Diagnosis;
 use sim_tools::report::diagnosis::DiagnosisReport;
@@ -15,12 +15,12 @@ pub(super) fn run(args: &DiagnoseArgs, out: &mut dyn io::Write) -> CliResult {
         files.push((name(path), listing(path)?));
     }
     let diagnosis = draft::read_all(&files, Diagnosis::read).map_err(CliError::Rejected)?;
-    tell(&diagnosis.cluster().notes);
+    print_notes(&diagnosis.cluster().notes);
     let findings = diagnosis.findings();
     let report = DiagnosisReport { diagnosis: &diagnosis, findings: &findings };
     match args.format {
         DiagnoseFormat::Text => report.text(out)?,
         DiagnoseFormat::Json => report.json(out)?,
     }
-    Ok(if findings.is_empty() { ExitStatus::Fine } else { ExitStatus::Unexpected })
+    Ok(if findings.is_empty() { ExitStatus::Success } else { ExitStatus::Failure })
 }

@@ -10,19 +10,19 @@ use sim_runner::runner::record::Ending;
 use sim_scenario::diagnostic::{Diagnostic, Rejected, render};
 use sim_scenario::plan::Plan;
 use sim_scenario::units;
-use sim_scenario::visible::cited;
+use sim_scenario::visible::sanitised;
 use sim_store::time::Time;
 
 /// The exit code of a command. A panic exits with 101.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ExitStatus {
-    Fine = 0,
+    Success = 0,
     /// An assertion, a snapshot or a safety invariant failed.
-    Unexpected = 1,
+    Failure = 1,
     /// The arguments or the scenario are invalid.
     Invalid = 2,
     /// A wait timed out, or the run reached its time limit.
-    Unfinished = 3,
+    Timeout = 3,
 }
 
 /// An error that aborts a command.
@@ -33,13 +33,13 @@ pub(super) enum CliError {
     /// A file could not be written.
     Create(String, io::Error),
     /// A directory does not contain a resumable campaign. Holds its name and the reason.
-    Folder(String, String),
+    Campaign(String, String),
     /// A scenario failed validation.
     Rejected(Box<Rejected>),
     /// The command did only part of its work. Holds a message, a hint and the exit code.
     Partial(String, String, u8),
     /// A child process exited with this code, which `sim` passes on.
-    Ended(u8),
+    ChildExited(u8),
     /// An argument is invalid. Holds a message and a hint.
     Usage(String, String),
     /// Standard output could not be written.
@@ -71,19 +71,19 @@ impl CliError {
         // If stderr is closed, the exit code still reports the failure.
         let _ = match self {
             CliError::Read(name, error, hint) => {
-                say(err, &format!("cannot read {name}: {}", plain(error)), hint)
+                print_error(err, &format!("cannot read {name}: {}", os_message(error)), hint)
             }
             CliError::Create(name, error) => {
-                say(err, &format!("cannot write {name}: {}", plain(error)), "")
+                print_error(err, &format!("cannot write {name}: {}", os_message(error)), "")
             }
-            CliError::Folder(name, why) => {
-                say(err, &format!("{name} is not a campaign that can be resumed"), why)
+            CliError::Campaign(name, why) => {
+                print_error(err, &format!("{name} is not a campaign that can be resumed"), why)
             }
             CliError::Rejected(rejected) => write!(err, "{}", rejected.render()),
-            CliError::Usage(message, hint) => say(err, message, hint),
-            CliError::Ended(code) => return ExitCode::from(*code),
+            CliError::Usage(message, hint) => print_error(err, message, hint),
+            CliError::ChildExited(code) => return ExitCode::from(*code),
             CliError::Partial(message, hint, code) => {
-                let _ = say(err, message, hint);
+                let _ = print_error(err, message, hint);
                 return ExitCode::from(*code);
             }
             // The reader closed the pipe, as `head` does. This is not an error.
@@ -91,7 +91,7 @@ impl CliError {
                 return ExitCode::SUCCESS;
             }
             CliError::Write(error) => {
-                say(err, &format!("cannot write the output: {}", plain(error)), "")
+                print_error(err, &format!("cannot write the output: {}", os_message(error)), "")
             }
         };
         ExitStatus::Invalid.into()
@@ -99,33 +99,33 @@ impl CliError {
 }
 
 /// Prints an `error:` line, followed by a `hint:` line unless the hint is empty.
-pub(super) fn say(err: &mut dyn io::Write, message: &str, hint: &str) -> io::Result<()> {
+pub(super) fn print_error(err: &mut dyn io::Write, message: &str, hint: &str) -> io::Result<()> {
     const ERROR: Style = AnsiColor::BrightRed.on_default().bold();
     const HINT: Style = AnsiColor::BrightCyan.on_default().bold();
-    writeln!(err, "{ERROR}error{ERROR:#}: {}", cited(message))?;
+    writeln!(err, "{ERROR}error{ERROR:#}: {}", sanitised(message))?;
     if !hint.is_empty() {
-        writeln!(err, "{HINT}hint{HINT:#}: {}", cited(hint))?;
+        writeln!(err, "{HINT}hint{HINT:#}: {}", sanitised(hint))?;
     }
     Ok(())
 }
 
 /// Prints the diagnostic of a failed run. Write errors are ignored, since the exit code also
 /// reports the failure.
-pub(super) fn show(err: &mut dyn io::Write, plan: &Plan, failure: &Diagnostic) {
+pub(super) fn print_failure(err: &mut dyn io::Write, plan: &Plan, failure: &Diagnostic) {
     let _ = writeln!(err, "{}", render(&plan.source, failure));
 }
 
 /// Returns the message of an I/O error without the "(os error N)" suffix.
-pub(super) fn plain(error: &io::Error) -> String {
+pub(super) fn os_message(error: &io::Error) -> String {
     let text = error.to_string();
     text.split(" (os error").next().unwrap_or(&text).to_owned()
 }
 
 impl From<invariants::InvariantKind> for ExitStatus {
-    fn from(broken: invariants::InvariantKind) -> ExitStatus {
-        match broken {
-            invariants::InvariantKind::Safety => ExitStatus::Unexpected,
-            invariants::InvariantKind::Liveness => ExitStatus::Unfinished,
+    fn from(kind: invariants::InvariantKind) -> ExitStatus {
+        match kind {
+            invariants::InvariantKind::Safety => ExitStatus::Failure,
+            invariants::InvariantKind::Liveness => ExitStatus::Timeout,
         }
     }
 }
@@ -133,10 +133,10 @@ impl From<invariants::InvariantKind> for ExitStatus {
 impl From<Ending> for ExitStatus {
     fn from(ending: Ending) -> ExitStatus {
         match ending {
-            Ending::Done | Ending::Stopped | Ending::Unheard => ExitStatus::Fine,
-            Ending::Unexpected => ExitStatus::Unexpected,
+            Ending::Done | Ending::Stopped | Ending::Unheard => ExitStatus::Success,
+            Ending::Unexpected => ExitStatus::Failure,
             Ending::Impossible => ExitStatus::Invalid,
-            Ending::InVain | Ending::Limit => ExitStatus::Unfinished,
+            Ending::InVain | Ending::Limit => ExitStatus::Timeout,
         }
     }
 }

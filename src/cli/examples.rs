@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::cli::args::ExamplesArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::shipped::Shipped;
+use crate::shipped::BuiltIn;
 use sim_scenario::suggest;
 
 pub(super) fn run(args: &ExamplesArgs, out: &mut dyn io::Write) -> CliResult {
@@ -13,14 +13,14 @@ pub(super) fn run(args: &ExamplesArgs, out: &mut dyn io::Write) -> CliResult {
         Some(name) => out.write_all(text(name.strip_prefix('@').unwrap_or(name))?)?,
         None => list(out)?,
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 /// Prints the name and title of each built-in scenario.
 fn list(out: &mut dyn io::Write) -> io::Result<()> {
-    let names: Vec<String> = Shipped::all().map(|shipped| shipped.name()).collect();
+    let names: Vec<String> = BuiltIn::all().map(|shipped| shipped.name()).collect();
     let width = names.iter().map(String::len).max().unwrap_or(0);
-    for (name, shipped) in names.iter().zip(Shipped::all()) {
+    for (name, shipped) in names.iter().zip(BuiltIn::all()) {
         writeln!(out, "@{name:width$}  {}", shipped.title())?;
     }
     Ok(())
@@ -34,8 +34,8 @@ pub(super) fn at(path: &Path) -> Option<CliResult<&'static [u8]>> {
 }
 
 fn text(name: &str) -> CliResult<&'static [u8]> {
-    Shipped::named(name).map(|shipped| shipped.text()).ok_or_else(|| {
-        let known: Vec<String> = Shipped::all().map(|shipped| shipped.name()).collect();
+    BuiltIn::named(name).map(|shipped| shipped.text()).ok_or_else(|| {
+        let known: Vec<String> = BuiltIn::all().map(|shipped| shipped.name()).collect();
         let hint = suggest::hint(name, known.iter().map(String::as_str).collect::<Vec<_>>());
         let hint = hint.unwrap_or_else(|| "run `sim examples` to list the built-in scenarios".to_owned());
         CliError::Usage(format!("no built-in scenario named `@{name}`"), hint)
@@ -44,17 +44,17 @@ fn text(name: &str) -> CliResult<&'static [u8]> {
 
 /// Suggests a built-in scenario for a missing file such as `scenarios/node_down.toml` or
 /// `node_down`.
-pub(super) fn meant(path: &Path) -> Option<String> {
+pub(super) fn suggest_built_in(path: &Path) -> Option<String> {
     if path.exists() {
         return None;
     }
     let path = path.with_extension("").to_string_lossy().replace('\\', "/");
-    let names: Vec<String> = Shipped::all().map(|shipped| shipped.name()).collect();
-    let is_it = |name: &&String| {
+    let names: Vec<String> = BuiltIn::all().map(|shipped| shipped.name()).collect();
+    let matches = |name: &&String| {
         let (name, path) = (format!("/{name}"), format!("/{path}"));
         path.ends_with(&name) || name.ends_with(&path)
     };
-    match names.iter().find(is_it) {
+    match names.iter().find(matches) {
         Some(name) => Some(format!("use `@{name}` for the built-in scenario")),
         None => suggest::nearest(&path, names.iter().map(String::as_str))
             .map(|name| format!("did you mean the built-in scenario `@{name}`?")),
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_that_is_nearly_right_gets_a_hint() {
+    fn misspelled_name_gets_a_hint() {
         let Some(Err(CliError::Usage(message, hint))) = at(Path::new("@node_donw")) else {
             panic!("expected a usage error")
         };
@@ -74,8 +74,8 @@ mod tests {
         assert!(hint.contains("node_down"), "{hint}");
     }
     #[test]
-    fn a_file_that_comes_with_the_program_is_called_by_its_name() {
-        let hint = |path| meant(Path::new(path)).unwrap_or_default();
+    fn missing_file_suggests_built_in_scenario() {
+        let hint = |path| suggest_built_in(Path::new(path)).unwrap_or_default();
         for path in ["elsewhere/scenarios/tutorial.toml", "tutorial", "tutorial.toml"] {
             assert_eq!(hint(path), "use `@tutorial` for the built-in scenario");
         }

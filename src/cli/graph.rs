@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::cli::args::GraphArgs;
-use crate::cli::error::{CliResult, show, time};
+use crate::cli::error::{CliResult, print_failure, time};
 use crate::cli::load::load_to_run;
 use sim_engine::network::Site;
 use sim_engine::world::{ProcessStatus, World};
@@ -19,7 +19,7 @@ pub(super) fn run(args: &GraphArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     let dot = finished.world.graph().dot(|site| name(&plan, &finished.world, site));
     write!(out, "{dot}")?;
     if let Some(failure) = &finished.summary.failure {
-        show(err, &plan, failure);
+        print_failure(err, &plan, failure);
     }
     Ok(finished.summary.ending.into())
 }

@@ -15,7 +15,7 @@ use std::sync::{Mutex, PoisonError};
 
 use same_file::Handle;
 
-use crate::cli::error::plain;
+use crate::cli::error::os_message;
 use sim_scenario::FileSource;
 use sim_scenario::visible::Visible;
 
@@ -128,7 +128,7 @@ impl FileSource for ScenarioFiles {
             return Ok(entries(&path));
         }
         // A pipe or a terminal would block forever.
-        if !fs::metadata(&path).map_err(|error| plain(&error))?.is_file() {
+        if !fs::metadata(&path).map_err(|error| os_message(&error))?.is_file() {
             return Err("not a regular file".to_owned());
         }
         if !self.contains(&path) {
@@ -137,7 +137,7 @@ impl FileSource for ScenarioFiles {
                 "reading {name}, which is outside the scenario's directory (`--deny-outside-files` forbids this)"
             ));
         }
-        read(&path).map_err(|error| plain(&error))
+        read(&path).map_err(|error| os_message(&error))
     }
 
     fn is_outside(&self, name: &str) -> bool {

@@ -11,9 +11,9 @@ use crate::cli::load::{load_text, name, text};
 use crate::cli::new::write_new;
 use crate::cli::progress::Progress;
 use crate::cli::terminal::width;
-use crate::shipped::{GLOSSARY, Shipped};
-use sim_runner::lesson::{GoalResult, NoFigure, ground, judge, measured};
-use sim_runner::report::lesson::{LearnerView, Sheet};
+use crate::shipped::{GLOSSARY, BuiltIn};
+use sim_runner::lesson::{GoalResult, FigureError, starting_scenario, judge, prepare_figure};
+use sim_runner::report::lesson::{LearnerView, LessonWriter};
 use sim_runner::report::transcript::Transcript;
 use sim_runner::report::width::Width;
 use sim_runner::runner::{self, Options};
@@ -26,7 +26,7 @@ use sim_store::rng::Seed;
 
 struct OpenLesson {
     /// The lesson number or path as given on the command line.
-    asked: String,
+    argument: String,
     path: PathBuf,
     bytes: Vec<u8>,
     plan: Plan,
@@ -34,42 +34,42 @@ struct OpenLesson {
 }
 
 pub(super) fn run(args: &LessonArgs, out: &mut dyn io::Write) -> CliResult {
-    let mut sheet = Sheet { out, width: width() };
-    let Some(asked) = &args.lesson else { return list(sheet.out) };
-    if asked == "words" {
-        return words(&mut sheet);
+    let mut sheet = LessonWriter { out, width: width() };
+    let Some(requested) = &args.lesson else { return list(sheet.out) };
+    if requested == "words" {
+        return glossary(&mut sheet);
     }
-    let found = find(asked, args.version.as_deref())?;
+    let open = find(requested, args.version.as_deref())?;
     match (&args.export, &args.solution) {
-        (Some(file), _) => write_ground(&found, file, sheet.out),
-        (None, Some(file)) => check(&found, file, &mut sheet),
-        (None, None) => teach(&found, args.runs, &mut sheet),
+        (Some(file), _) => export(&open, file, sheet.out),
+        (None, Some(file)) => check(&open, file, &mut sheet),
+        (None, None) => teach(&open, args.runs, &mut sheet),
     }
 }
 
 fn list(out: &mut dyn io::Write) -> CliResult {
-    for (shipped, number) in Shipped::lessons().zip(1..) {
+    for (shipped, number) in BuiltIn::lessons().zip(1..) {
         writeln!(out, "{number:>2}  {}", shipped.title())?;
     }
     writeln!(out, "\nRun `sim lesson 1` to start, or `sim lesson words` for the glossary.")?;
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
-fn words(sheet: &mut Sheet<'_>) -> CliResult {
+fn glossary(sheet: &mut LessonWriter<'_>) -> CliResult {
     let words: toml::Table = GLOSSARY.parse().unwrap_or_default();
     for (word, meaning) in &words {
         sheet.point(&format!("{word}: {}", meaning.as_str().unwrap_or_default()))?;
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 /// Loads a built-in lesson by number, or a lesson file by path. `version` overrides the server
 /// version of its nodes.
-fn find(asked: &str, version: Option<&str>) -> CliResult<OpenLesson> {
-    let count = Shipped::lessons().count();
-    let path = match asked.parse::<usize>() {
+fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
+    let count = BuiltIn::lessons().count();
+    let path = match requested.parse::<usize>() {
         Ok(number) => {
-            let shipped = number.checked_sub(1).and_then(|number| Shipped::lessons().nth(number));
+            let shipped = number.checked_sub(1).and_then(|number| BuiltIn::lessons().nth(number));
             let name = shipped.map(|shipped| format!("@{}", shipped.name()));
             PathBuf::from(name.ok_or_else(|| {
                 let message = format!("no lesson {number}");
@@ -77,12 +77,12 @@ fn find(asked: &str, version: Option<&str>) -> CliResult<OpenLesson> {
             })?)
         }
         // A bare word is more likely a mistyped lesson than a missing file.
-        Err(_) if !asked.contains(['.', '/', '@', '-']) && !Path::new(asked).exists() => {
-            let message = format!("no lesson `{}`", Visible(asked));
+        Err(_) if !requested.contains(['.', '/', '@', '-']) && !Path::new(requested).exists() => {
+            let message = format!("no lesson `{}`", Visible(requested));
             let hint = format!("lessons are numbered from 1 to {count}; run `sim lesson` to list them");
             return Err(CliError::Usage(message, hint));
         }
-        Err(_) => PathBuf::from(asked),
+        Err(_) => PathBuf::from(requested),
     };
     // Read once: standard input cannot be read again.
     let mut bytes = text(&path)?;
@@ -93,13 +93,13 @@ fn find(asked: &str, version: Option<&str>) -> CliResult<OpenLesson> {
     }
     let plan = load_text(&path, &bytes, &[])?;
     let lesson = plan.lesson.clone().ok_or_else(|| {
-        let message = format!("`{}` is not a lesson", Visible(asked));
+        let message = format!("`{}` is not a lesson", Visible(requested));
         CliError::usage(message, "a lesson is a scenario with a `[lesson]` table (see `sim help lessons`)")
     })?;
-    Ok(OpenLesson { asked: asked.to_owned(), path, bytes, plan, lesson })
+    Ok(OpenLesson { argument: requested.to_owned(), path, bytes, plan, lesson })
 }
 
-fn teach(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> CliResult {
+fn teach(found: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliResult {
     let OpenLesson { lesson, plan, .. } = found;
     sheet.heading(&plan.header.title)?;
     sheet.paragraph(&lesson.begin)?;
@@ -116,7 +116,7 @@ fn teach(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> CliResult {
     if !lesson.more.is_empty() {
         sheet.heading("Try it")?;
         sheet.paragraph(&lesson.more)?;
-        let again = Visible(&found.asked);
+        let again = Visible(&found.argument);
         writeln!(
             sheet.out,
             "\n  sim lesson {again} --export mine.toml   # then add your own steps\n  sim run mine.toml"
@@ -130,7 +130,7 @@ fn teach(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> CliResult {
         Some(Check::Goal(Goal { text, .. })) => {
             sheet.heading("Your turn")?;
             sheet.paragraph(text)?;
-            writeln!(sheet.out, "\n  sim lesson {} --solution mine.toml", Visible(&found.asked))?;
+            writeln!(sheet.out, "\n  sim lesson {} --solution mine.toml", Visible(&found.argument))?;
         }
         None => {}
     }
@@ -139,35 +139,35 @@ fn teach(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> CliResult {
 
 /// Prompts until the user gives a valid answer, then reports whether it is correct. At end of
 /// input, prints the correct answer.
-fn ask(asked: &QuizQuestion, sheet: &mut Sheet<'_>) -> CliResult<()> {
-    let prompt = match asked.choices.len() {
+fn ask(question: &QuizQuestion, sheet: &mut LessonWriter<'_>) -> CliResult<()> {
+    let prompt = match question.choices.len() {
         0 => "your answer".to_owned(),
         count => format!("1 to {count}"),
     };
-    sheet.question(asked)?;
+    sheet.question(question)?;
     let answer = loop {
         write!(sheet.out, "{prompt}: ")?;
         sheet.out.flush()?;
         let mut typed = String::new();
-        let is_over = io::stdin().read_line(&mut typed)? == 0;
+        let is_eof = io::stdin().read_line(&mut typed)? == 0;
         let typed = typed.trim();
         // Echo the answer unless the terminal has already done so.
-        if is_over || !io::stdin().is_terminal() {
+        if is_eof || !io::stdin().is_terminal() {
             writeln!(sheet.out, "{}", Visible(typed))?;
         }
-        if is_over || asked.is_answered_by(typed) {
+        if is_eof || question.is_answered_by(typed) {
             break typed.to_owned();
         }
     };
-    match asked.is_right(&answer) {
+    match question.is_right(&answer) {
         true => writeln!(sheet.out, "Correct.")?,
-        false => sheet.paragraph(&format!("The answer is: {}", asked.answer))?,
+        false => sheet.paragraph(&format!("The answer is: {}", question.answer))?,
     }
     Ok(())
 }
 
 /// Runs the lesson's sweeps and prints each statistic as soon as it is available.
-fn figures(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> CliResult<()> {
+fn figures(found: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliResult<()> {
     let OpenLesson { lesson, bytes, path, .. } = found;
     let Some(last) = runs.checked_sub(1).filter(|_| !lesson.figures.is_empty()) else {
         return Ok(());
@@ -176,36 +176,36 @@ fn figures(found: &OpenLesson, runs: u32, sheet: &mut Sheet<'_>) -> CliResult<()
     sheet.out.flush()?;
     let threads = available_parallelism().unwrap_or(NonZeroUsize::MIN);
     for figure in &lesson.figures {
-        let measured = measured(figure, &name(path), bytes).map_err(|error| match error {
-            NoFigure::Rejected(rejected) => CliError::Rejected(rejected),
-            NoFigure::Measure(error) => CliError::Usage(error.message, error.hint),
+        let prepared = prepare_figure(figure, &name(path), bytes).map_err(|error| match error {
+            FigureError::Rejected(rejected) => CliError::Rejected(rejected),
+            FigureError::Measure(error) => CliError::Usage(error.message, error.hint),
         })?;
         let seeds = Seeds::up_to(Seed(last.into()));
-        let sweep = Sweep { plan: &measured.plan, measures: &measured.measures, seeds };
+        let sweep = Sweep { plan: &prepared.plan, measures: &prepared.measures, seeds };
         let progress = Progress::start(move |done| format!("{done} of {runs} runs"));
         let results = sweep
-            .run(threads, &|| progress.one_more())
+            .run(threads, &|| progress.increment())
             .map_err(|error| CliError::Usage(error.to_string(), String::new()))?;
         drop(progress);
-        let values: Vec<_> = results.runs.iter().map(|run| measured.value(run)).collect();
-        sheet.point(&measured.sentence(&values))?;
+        let values: Vec<_> = results.runs.iter().map(|run| prepared.value(run)).collect();
+        sheet.point(&prepared.sentence(&values))?;
         sheet.out.flush()?;
     }
     Ok(())
 }
 
-fn write_ground(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult {
-    let ground = ground(&name(&found.path), &found.bytes).map_err(CliError::Rejected)?;
-    let ground = format!("{}\n{ground}", task(found, file));
-    if let Some(name) = write_new(file, &ground, out)? {
+fn export(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult {
+    let scenario = starting_scenario(&name(&found.path), &found.bytes).map_err(CliError::Rejected)?;
+    let scenario = format!("{}\n{scenario}", task(found, file));
+    if let Some(name) = write_new(file, &scenario, out)? {
         writeln!(out, "Created {}. Add your steps before its last `wait`.", Visible(&name))?;
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 /// Returns the lesson's task as a comment header for the exported scenario.
 fn task(found: &OpenLesson, file: &Path) -> String {
-    let (asked, file) = (Visible(&found.asked), file.display().to_string());
+    let (argument, file) = (Visible(&found.argument), file.display().to_string());
     let file = if file == "-" { "FILE" } else { &file };
     let text = match &found.lesson.check {
         Some(Check::Goal(goal)) => &goal.text,
@@ -222,25 +222,25 @@ fn task(found: &OpenLesson, file: &Path) -> String {
     );
     lines.push(format!("  sim run {}", Visible(file)));
     if let Some(Check::Goal(_)) = &found.lesson.check {
-        lines.push(format!("  sim lesson {asked} --solution {}", Visible(file)));
+        lines.push(format!("  sim lesson {argument} --solution {}", Visible(file)));
     }
-    let width = Width::default().behind(2);
+    let width = Width::default().minus(2);
     let lines = lines.iter().filter(|line| !line.is_empty()).flat_map(|line| width.lines(line));
     lines.map(|line| format!("# {line}\n")).collect()
 }
 
-fn check(found: &OpenLesson, file: &Path, sheet: &mut Sheet<'_>) -> CliResult {
+fn check(found: &OpenLesson, file: &Path, sheet: &mut LessonWriter<'_>) -> CliResult {
     let Some(Check::Goal(goal)) = &found.lesson.check else {
-        let message = format!("lesson {} has no goal to reach", Visible(&found.asked));
+        let message = format!("lesson {} has no goal to reach", Visible(&found.argument));
         return Err(CliError::usage(message, "this lesson ends with a question instead"));
     };
     match judge(goal, &name(file), &text(file)?).map_err(CliError::Rejected)? {
         GoalResult::Reached => {
             writeln!(sheet.out, "Goal reached.")?;
-            return Ok(ExitStatus::Fine);
+            return Ok(ExitStatus::Success);
         }
         GoalResult::NotYet(why) => sheet.paragraph(&format!("Not yet: {why}"))?,
         GoalResult::NotThisWay(step) => sheet.paragraph(&format!("This step is not allowed here: {step}"))?,
     }
-    Ok(ExitStatus::Unexpected)
+    Ok(ExitStatus::Failure)
 }

@@ -25,28 +25,28 @@ pub(super) fn load(path: &Path, overrides: &[String]) -> CliResult<Plan> {
 pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> CliResult<Plan> {
     let plan = sim_scenario::load_from(&name(path), text, overrides, &ScenarioFiles::of(path));
     let plan = plan.map_err(CliError::Rejected)?;
-    tell(&plan.notes);
+    print_notes(&plan.notes);
     Ok(plan)
 }
 
 /// Returns the version to simulate for an existing cluster. It is detected from the listing or from
 /// redis.conf, with a note, and defaults to the newest Redis.
 pub(super) fn version_of(nodes: &Path, listing: &[u8], conf: Option<&Path>) -> &'static str {
-    let told = |path: &Path, origin: Option<Origin>| origin.map(|origin| (name(path), origin));
-    let of_listing = told(nodes, Origin::of(&String::from_utf8_lossy(listing)));
+    let with_name = |path: &Path, origin: Option<Origin>| origin.map(|origin| (name(path), origin));
+    let of_listing = with_name(nodes, Origin::of(&String::from_utf8_lossy(listing)));
     let of_conf = || {
         // A read error is reported later, when the settings are loaded.
         let conf = conf?;
-        told(conf, Origin::of_conf(&String::from_utf8_lossy(&read(conf).ok()?)))
+        with_name(conf, Origin::of_conf(&String::from_utf8_lossy(&read(conf).ok()?)))
     };
     let Some((file, origin)) = of_listing.or_else(of_conf) else { return Version::newest() };
     let version = origin.version();
-    tell(&[format!("{file} comes from {origin}, so the nodes are simulated as `{version}` (see --as)")]);
+    print_notes(&[format!("{file} comes from {origin}, so the nodes are simulated as `{version}` (see --as)")]);
     version
 }
 
 /// Prints notes on stderr.
-pub(super) fn tell(notes: &[String]) {
+pub(super) fn print_notes(notes: &[String]) {
     notes.iter().for_each(|text| note(text));
 }
 
@@ -74,7 +74,7 @@ pub(super) fn text(path: &Path) -> CliResult<Vec<u8>> {
     match examples::at(path) {
         Some(example) => example.map(<[u8]>::to_vec),
         None => read(path).map_err(|error| {
-            let hint = examples::meant(path).unwrap_or_else(|| {
+            let hint = examples::suggest_built_in(path).unwrap_or_else(|| {
                 "expected a scenario file in TOML format (see `sim help scenario`)".to_owned()
             });
             CliError::Read(name(path), error, hint)

@@ -88,7 +88,7 @@ pub(super) fn completions(shell: Shell, out: &mut dyn io::Write) -> CliResult {
     let mut text = Vec::new();
     clap_complete::generate(shell, &mut command(), "sim", &mut text);
     out.write_all(&text)?;
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 /// Rewrites `sim help TOPIC` to `sim man TOPIC`, unless the topic is also the name of a command.
@@ -136,7 +136,7 @@ pub(super) fn man(args: &ManArgs, out: &mut dyn io::Write) -> CliResult {
             return Err(CliError::Usage(message, hint));
         }
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 fn write_man_pages(directory: &Path) -> CliResult {
@@ -151,7 +151,7 @@ fn write_man_pages(directory: &Path) -> CliResult {
         pages.push((OutputFile::at(&directory.join(page.get_filename()), MAN_PAGES)?, page));
     }
     pages.iter().try_for_each(|(file, page)| file.write(|out| page.render(out)))?;
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 fn print(page: &[PageBlock], out: &mut dyn io::Write) -> io::Result<()> {

@@ -136,7 +136,7 @@ fn row(header: &[String], cells: &[String], width: Width, out: &mut dyn Write) -
 }
 
 fn bold(width: Width, indent: &str, text: &str, out: &mut dyn Write) -> io::Result<()> {
-    let lines = width.behind(indent.len()).lines(text);
+    let lines = width.minus(indent.len()).lines(text);
     lines.iter().try_for_each(|line| writeln!(out, "{indent}{BOLD}{line}{BOLD:#}"))
 }
 

@@ -51,7 +51,7 @@ use clap::error::ErrorKind;
 
 use crate::cli::args::{CliArgs, CliCommand};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use sim_scenario::visible::cited;
+use sim_scenario::visible::sanitised;
 
 /// Runs `sim` with the arguments of the current process.
 #[must_use]
@@ -59,7 +59,7 @@ pub fn main() -> ExitCode {
     let args = match parse(std::env::args_os().collect()) {
         Ok(args) => args,
         Err(_) => {
-            let error = complaint();
+            let error = usage_error();
             let printed = error.print().and_then(|()| io::stdout().flush());
             return match printed {
                 // A usage error exits with 2 even if it could not be printed.
@@ -92,9 +92,9 @@ fn parse(args: Vec<OsString>) -> Result<CliArgs, clap::Error> {
 
 /// Returns clap's error for the process's arguments. The message quotes them, so they are parsed
 /// again with control characters escaped.
-fn complaint() -> clap::Error {
-    let shown = std::env::args_os().map(|arg| cited(&arg.to_string_lossy()).into());
-    match parse(shown.collect()) {
+fn usage_error() -> clap::Error {
+    let escaped = std::env::args_os().map(|arg| sanitised(&arg.to_string_lossy()).into());
+    match parse(escaped.collect()) {
         Err(error) => error,
         Ok(_) => args::command().error(ErrorKind::InvalidUtf8, "an argument is not valid UTF-8"),
     }

@@ -5,23 +5,23 @@ use std::path::Path;
 
 use crate::cli::args::NewArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::load::{listing, name, tell, version_of};
+use crate::cli::load::{listing, name, print_notes, version_of};
 use crate::cli::output;
 use sim_scenario::draft;
 use sim_scenario::visible::Visible;
 
-const FIRST: &str = include_str!("new.toml");
+const TEMPLATE: &str = include_str!("new.toml");
 
 pub(super) fn run(args: &NewArgs, out: &mut dyn io::Write) -> CliResult {
     let text = match &args.from {
         Some(nodes) => {
             let listed = listing(nodes)?;
             let cluster = draft::cluster(&name(nodes), &listed).map_err(CliError::Rejected)?;
-            tell(&cluster.notes);
-            tell(cluster.names_noted().as_slice());
-            draft::written_as(&cluster, Some(version_of(nodes, &listed, None)))
+            print_notes(&cluster.notes);
+            print_notes(cluster.hostname_note().as_slice());
+            draft::generate_with_version(&cluster, Some(version_of(nodes, &listed, None)))
         }
-        None => FIRST.to_owned(),
+        None => TEMPLATE.to_owned(),
     };
     if let Some(name) = write_new(&args.file, &text, out)? {
         let name = Visible(&name);
@@ -32,7 +32,7 @@ pub(super) fn run(args: &NewArgs, out: &mut dyn io::Write) -> CliResult {
             width = name.0.chars().count() + 4
         )?;
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 /// Creates a file and returns its name, failing if it exists. For `-`, writes to standard output
@@ -57,8 +57,8 @@ mod tests {
     use sim_runner::runner::{self, Options};
 
     #[test]
-    fn the_first_scenario_works() {
-        let plan = sim_scenario::load("new.toml", FIRST.as_bytes(), &[]).unwrap();
+    fn template_runs_to_completion() {
+        let plan = sim_scenario::load("new.toml", TEMPLATE.as_bytes(), &[]).unwrap();
         let finished = runner::run(&plan, &Options::default(), &mut Silence);
         assert_eq!(finished.summary.ending, Ending::Done);
     }

@@ -32,7 +32,7 @@ pub(super) struct OutputFile {
     path: PathBuf,
     /// A device or a pipe cannot be replaced, only written to.
     is_stream: bool,
-    has_earlier: bool,
+    has_previous: bool,
 }
 
 impl OutputFile {
@@ -44,7 +44,7 @@ impl OutputFile {
             name: name.clone(),
             path: path.to_owned(),
             is_stream,
-            has_earlier: false,
+            has_previous: false,
         };
         let existing = match fs::metadata(path) {
             Ok(existing) => existing,
@@ -74,12 +74,12 @@ impl OutputFile {
             return refused(&format!("exists and is not {}", kind.name));
         }
         temporary(&path).map_err(failed)?;
-        Ok(OutputFile { path, has_earlier: !excerpt.is_empty(), ..new(false) })
+        Ok(OutputFile { path, has_previous: !excerpt.is_empty(), ..new(false) })
     }
 
     /// Returns true if writing would replace an earlier result.
-    pub(super) fn has_earlier(&self) -> bool {
-        self.has_earlier
+    pub(super) fn has_previous(&self) -> bool {
+        self.has_previous
     }
 
     pub(super) fn write(
@@ -166,8 +166,8 @@ mod tests {
     const LISTS: OutputKind =
         OutputKind { name: "a list", matches: |text| text.starts_with("list") };
 
-    fn names(folder: &Path) -> Vec<String> {
-        let entries = fs::read_dir(folder).unwrap();
+    fn names(dir: &Path) -> Vec<String> {
+        let entries = fs::read_dir(dir).unwrap();
         let mut names: Vec<String> =
             entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
         names.sort();
@@ -175,9 +175,9 @@ mod tests {
     }
 
     #[test]
-    fn a_result_replaces_only_its_own_kind_and_only_when_it_is_complete() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a");
+    fn output_replaces_only_its_own_kind_atomically() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a");
         fs::write(&path, "list 1").unwrap();
         let output = OutputFile::at(&path, LISTS).unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), "list 1");
@@ -189,21 +189,21 @@ mod tests {
         assert_eq!(fs::read_to_string(&path).unwrap(), "list 1");
         output.write(|out| out.write_all(b"list 2")).unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), "list 2");
-        assert_eq!(names(folder.path()), ["a"]);
+        assert_eq!(names(dir.path()), ["a"]);
 
         fs::write(&path, "masters = 3").unwrap();
         assert!(OutputFile::at(&path, LISTS).is_err(), "another kind");
-        assert!(OutputFile::at(folder.path(), LISTS).is_err(), "a directory");
+        assert!(OutputFile::at(dir.path(), LISTS).is_err(), "a directory");
         for path in ["b/c", "b/", "a/c", &"x".repeat(300)] {
-            assert!(OutputFile::at(&folder.path().join(path), LISTS).is_err(), "{path}");
+            assert!(OutputFile::at(&dir.path().join(path), LISTS).is_err(), "{path}");
         }
-        assert_eq!(names(folder.path()), ["a"]);
+        assert_eq!(names(dir.path()), ["a"]);
     }
 
     #[test]
     fn an_input_is_not_replaced_under_any_name() {
-        let folder = tempfile::tempdir().unwrap();
-        let [path, link] = ["a", "b"].map(|name| folder.path().join(name));
+        let dir = tempfile::tempdir().unwrap();
+        let [path, link] = ["a", "b"].map(|name| dir.path().join(name));
         fs::write(&path, "list").unwrap();
         fs::hard_link(&path, &link).unwrap();
         assert!(OutputFile::at(&path, LISTS).is_ok());
@@ -214,22 +214,22 @@ mod tests {
 
     #[test]
     fn a_file_is_recognised_by_its_end() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a");
         let kind = OutputKind { name: "a log", matches: |text| text.ends_with("end") };
         for length in [0, 4_095, 4_096, 100_000] {
             fs::write(&path, "x".repeat(length) + "end").unwrap();
-            assert!(OutputFile::at(&path, kind).unwrap().has_earlier(), "{length}");
+            assert!(OutputFile::at(&path, kind).unwrap().has_previous(), "{length}");
         }
     }
 
     #[test]
-    fn a_new_file_replaces_none() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a");
+    fn create_does_not_overwrite() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a");
         create(&path, "1").unwrap();
         assert!(create(&path, "2").is_err());
         assert_eq!(fs::read_to_string(&path).unwrap(), "1");
-        assert_eq!(names(folder.path()), ["a"]);
+        assert_eq!(names(dir.path()), ["a"]);
     }
 }

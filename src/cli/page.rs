@@ -4,12 +4,12 @@ use std::io;
 use std::path::Path;
 
 use crate::cli::args::PageArgs;
-use crate::cli::error::{CliError, CliResult, ExitStatus, show};
+use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure};
 use crate::cli::load::{load, load_changed, load_to_run, name};
 use crate::cli::nodes::named;
 use crate::cli::output::{OutputFile, OutputKind};
-use crate::cli::progress::{Progress, Watched};
-use crate::page::{NODES_MAX, Played, Shown, html};
+use crate::cli::progress::{Progress, ProgressSink};
+use crate::page::{NODES_MAX, RecordedRun, PageRun, html};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::Silence;
 use sim_scenario::plan::Plan;
@@ -19,7 +19,7 @@ const PAGES: OutputKind =
     OutputKind { name: "a page written by sim", matches: |text| text.contains("<title>sim") };
 
 /// A run to show on the page.
-struct PageRun {
+struct LoadedRun {
     name: String,
     plan: Plan,
     /// The nodes whose shards are shown.
@@ -27,17 +27,17 @@ struct PageRun {
 }
 
 pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
-    let cues = cues(args)?;
+    let runs = load_runs(args)?;
     let output = OutputFile::at(&args.output, PAGES)?;
-    let played: Vec<Played<'_>> = cues.iter().map(play).collect();
-    let pairs = cues.iter().zip(&played);
-    let shown: Vec<Shown<'_>> =
-        pairs.clone().map(|(cue, played)| played.shown(&cue.name, &cue.only)).collect();
+    let played: Vec<RecordedRun<'_>> = runs.iter().map(play).collect();
+    let pairs = runs.iter().zip(&played);
+    let shown: Vec<PageRun<'_>> =
+        pairs.clone().map(|(run, played)| played.shown(&run.name, &run.only)).collect();
     output.write(|file| html(&shown, file))?;
-    let mut outcome = ExitStatus::Fine;
-    for (cue, Played { story, .. }) in pairs {
+    let mut outcome = ExitStatus::Success;
+    for (run, RecordedRun { story, .. }) in pairs {
         if let Some(failure) = &story.summary.failure {
-            show(err, &cue.plan, failure);
+            print_failure(err, &run.plan, failure);
         }
         outcome = outcome.max(story.summary.ending.into());
     }
@@ -45,10 +45,10 @@ pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
 }
 
 /// Loads the scenario and, with `--beside`, the one to compare it with.
-fn cues(args: &PageArgs) -> CliResult<Vec<PageRun>> {
+fn load_runs(args: &PageArgs) -> CliResult<Vec<LoadedRun>> {
     // Use only the file name, so that the page does not leak local paths.
-    let called = |path: &Path| name(path.file_name().unwrap_or_default().as_ref());
-    let first = called(&args.scenario.file);
+    let file_name = |path: &Path| name(path.file_name().unwrap_or_default().as_ref());
+    let first = file_name(&args.scenario.file);
     let plans = match args.beside.as_deref() {
         None => vec![(first, load_to_run(&args.scenario)?)],
         Some(change) if change.contains('=') && !Path::new(change).exists() => {
@@ -59,17 +59,17 @@ fn cues(args: &PageArgs) -> CliResult<Vec<PageRun>> {
         Some(file) => {
             let other = Path::new(file);
             let second = load(other, &args.scenario.overrides())?;
-            vec![(first, load_to_run(&args.scenario)?), (called(other), second)]
+            vec![(first, load_to_run(&args.scenario)?), (file_name(other), second)]
         }
     };
-    let cue = |(name, plan): (String, Plan)| -> CliResult<PageRun> {
-        Ok(PageRun { name, only: only(&args.nodes, &plan)?, plan })
+    let page_run = |(name, plan): (String, Plan)| -> CliResult<LoadedRun> {
+        Ok(LoadedRun { name, only: selected_nodes(&args.nodes, &plan)?, plan })
     };
-    plans.into_iter().map(cue).collect()
+    plans.into_iter().map(page_run).collect()
 }
 
 /// Resolves `--nodes`.
-fn only(names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
+fn selected_nodes(names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
     let nodes = named("--nodes", names, plan)?;
     if nodes.len() <= NODES_MAX {
         return Ok(nodes);
@@ -79,7 +79,7 @@ fn only(names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
     Err(CliError::Usage(message, hint))
 }
 
-fn play(cue: &PageRun) -> Played<'_> {
-    let progress = &Progress::of_run(&cue.plan, None);
-    Played::of(&cue.plan, &mut Watched { sink: Silence, progress })
+fn play(run: &LoadedRun) -> RecordedRun<'_> {
+    let progress = &Progress::of_run(&run.plan, None);
+    RecordedRun::of(&run.plan, &mut ProgressSink { sink: Silence, progress })
 }

@@ -36,7 +36,7 @@ fn write(page: Option<&[u8]>, args: &PlaygroundArgs) -> CliResult {
     };
     let output = OutputFile::at(&args.output, PAGES)?;
     output.write(|file: &mut dyn io::Write| file.write_all(page))?;
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 #[cfg(test)]
@@ -46,18 +46,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_is_written_and_replaces_only_another_one() {
-        let folder = tempfile::tempdir().unwrap();
-        let args = |name: &str| PlaygroundArgs { output: folder.path().join(name) };
+    fn page_overwrites_only_another_playground() {
+        let dir = tempfile::tempdir().unwrap();
+        let args = |name: &str| PlaygroundArgs { output: dir.path().join(name) };
         let page = b"<!doctype html><title>A Redis Cluster to play with</title>";
         for _ in 0..2 {
             write(Some(page), &args("play.html")).unwrap();
-            assert_eq!(fs::read(folder.path().join("play.html")).unwrap(), page);
+            assert_eq!(fs::read(dir.path().join("play.html")).unwrap(), page);
         }
-        fs::write(folder.path().join("letter.html"), "Dear Ann").unwrap();
+        fs::write(dir.path().join("letter.html"), "Dear Ann").unwrap();
         assert!(write(Some(page), &args("letter.html")).is_err());
-        assert_eq!(fs::read(folder.path().join("letter.html")).unwrap(), b"Dear Ann");
+        assert_eq!(fs::read(dir.path().join("letter.html")).unwrap(), b"Dear Ann");
         assert!(write(None, &args("none.html")).is_err());
-        assert!(!folder.path().join("none.html").exists());
+        assert!(!dir.path().join("none.html").exists());
     }
 }

@@ -44,7 +44,7 @@ impl Stopwatch {
 /// A progress indicator that is active until it is dropped.
 pub(super) struct Progress {
     /// The amount of work done, in units chosen by the caller.
-    reached: Arc<AtomicU64>,
+    position: Arc<AtomicU64>,
     line: Arc<ProgressLine>,
     /// Whether stdout is a terminal too, so that output can collide with the line.
     shares_terminal: bool,
@@ -65,18 +65,18 @@ struct ProgressState {
     /// The number of characters currently on screen.
     shown: usize,
     /// Whether the last output ended in the middle of a line, which drawing would overwrite.
-    amid_line: bool,
+    mid_line: bool,
     is_over: bool,
 }
 
 impl Progress {
-    /// Starts the indicator. `words` formats the current position. Nothing is shown unless stderr
+    /// Starts the indicator. `describe` formats the current position. Nothing is shown unless stderr
     /// is a terminal.
-    pub(super) fn start(words: impl Fn(u64) -> String + Send + 'static) -> Progress {
+    pub(super) fn start(describe: impl Fn(u64) -> String + Send + 'static) -> Progress {
         let mut progress = Progress::on(Box::new(io::stderr()));
         progress.shares_terminal = io::stdout().is_terminal();
         if io::stderr().is_terminal() {
-            progress.draw(QUIET, words);
+            progress.draw(QUIET, describe);
         }
         progress
     }
@@ -88,32 +88,32 @@ impl Progress {
     }
 
     /// Like [`Progress::start`], but logs occasional lines when stderr is not a terminal.
-    pub(super) fn start_logged(words: impl Fn(u64) -> String + Send + 'static) -> Progress {
+    pub(super) fn start_logged(describe: impl Fn(u64) -> String + Send + 'static) -> Progress {
         if io::stderr().is_terminal() {
-            return Progress::start(words);
+            return Progress::start(describe);
         }
         let mut progress = Progress::on(Box::new(io::stderr()));
-        progress.log(FIRST_LINE, words);
+        progress.log(FIRST_LINE, describe);
         progress
     }
 
     fn on(terminal: Box<dyn Write + Send>) -> Progress {
         let quiet = Stopwatch::start();
-        let state = ProgressState { terminal, quiet, shown: 0, amid_line: false, is_over: false };
+        let state = ProgressState { terminal, quiet, shown: 0, mid_line: false, is_over: false };
         let line = Arc::new(ProgressLine { state: Mutex::new(state), end: Condvar::new() });
-        Progress { reached: Arc::default(), line, shares_terminal: true, thread: None }
+        Progress { position: Arc::default(), line, shares_terminal: true, thread: None }
     }
 
     /// Spawns the thread that draws the line. If spawning fails, no progress is shown.
-    fn draw(&mut self, patience: Duration, words: impl Fn(u64) -> String + Send + 'static) {
-        let (line, reached, began) = (self.line.clone(), self.reached.clone(), Stopwatch::start());
+    fn draw(&mut self, delay: Duration, describe: impl Fn(u64) -> String + Send + 'static) {
+        let (line, reached, began) = (self.line.clone(), self.position.clone(), Stopwatch::start());
         let draw = move || {
             let mut state = line.lock();
             while !state.is_over {
-                let left = patience.saturating_sub(state.quiet.elapsed());
-                if left.is_zero() && !state.amid_line {
-                    let words = words(reached.load(Ordering::Relaxed));
-                    state.show(&format!("running for {} s: {words}", began.elapsed().as_secs()));
+                let left = delay.saturating_sub(state.quiet.elapsed());
+                if left.is_zero() && !state.mid_line {
+                    let text = describe(reached.load(Ordering::Relaxed));
+                    state.show(&format!("running for {} s: {text}", began.elapsed().as_secs()));
                 }
                 let pause = if left.is_zero() { REFRESH } else { left };
                 let woken = line.end.wait_timeout(state, pause);
@@ -124,16 +124,16 @@ impl Progress {
     }
 
     /// Spawns a thread that logs progress at doubling intervals.
-    fn log(&mut self, first: Duration, words: impl Fn(u64) -> String + Send + 'static) {
-        let (line, reached, began) = (self.line.clone(), self.reached.clone(), Stopwatch::start());
+    fn log(&mut self, first: Duration, describe: impl Fn(u64) -> String + Send + 'static) {
+        let (line, reached, began) = (self.line.clone(), self.position.clone(), Stopwatch::start());
         let log = move || {
             let (mut state, mut pause) = (line.lock(), first);
             let mut next = first;
             while !state.is_over {
                 let left = next.saturating_sub(began.elapsed());
                 if left.is_zero() {
-                    let words = words(reached.load(Ordering::Relaxed));
-                    let line = format!("running for {} s: {words}", began.elapsed().as_secs());
+                    let text = describe(reached.load(Ordering::Relaxed));
+                    let line = format!("running for {} s: {text}", began.elapsed().as_secs());
                     // Failing to show progress is not an error.
                     let _ = writeln!(state.terminal, "{line}");
                     next = began.elapsed() + pause;
@@ -148,19 +148,19 @@ impl Progress {
     }
 
     /// Sets the current position.
-    pub(super) fn reach(&self, place: u64) {
-        self.reached.store(place, Ordering::Relaxed);
+    pub(super) fn set(&self, position: u64) {
+        self.position.store(position, Ordering::Relaxed);
     }
 
     /// Advances the position by one.
-    pub(super) fn one_more(&self) {
-        self.reached.fetch_add(1, Ordering::Relaxed);
+    pub(super) fn increment(&self) {
+        self.position.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Returns a writer that erases the progress line before writing to `out`.
-    pub(super) fn above<'a>(&'a self, out: &'a mut dyn Write) -> Above<'a> {
+    pub(super) fn above<'a>(&'a self, out: &'a mut dyn Write) -> ProgressWriter<'a> {
         let is_seen = self.thread.is_some() && self.shares_terminal;
-        Above { out, line: is_seen.then_some(&self.line) }
+        ProgressWriter { out, line: is_seen.then_some(&self.line) }
     }
 }
 
@@ -204,20 +204,20 @@ impl ProgressState {
 }
 
 /// A writer that erases the progress line before each write.
-pub(super) struct Above<'a> {
+pub(super) struct ProgressWriter<'a> {
     out: &'a mut dyn Write,
     /// The progress line, if it is on the same terminal as `out`.
     line: Option<&'a ProgressLine>,
 }
 
-impl Write for Above<'_> {
+impl Write for ProgressWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Some(line) = self.line else { return self.out.write(bytes) };
         let mut state = line.lock();
         state.show("");
         let written = self.out.write(bytes)?;
         if let Some(last) = bytes[..written].last() {
-            state.amid_line = *last != b'\n';
+            state.mid_line = *last != b'\n';
             state.quiet = Stopwatch::start();
         }
         Ok(written)
@@ -229,18 +229,18 @@ impl Write for Above<'_> {
 }
 
 /// A sink that forwards records and reports virtual time to a progress indicator.
-pub(super) struct Watched<'a, S> {
+pub(super) struct ProgressSink<'a, S> {
     pub(super) sink: S,
     pub(super) progress: &'a Progress,
 }
 
-impl<S: Sink> Sink for Watched<'_, S> {
+impl<S: Sink> Sink for ProgressSink<'_, S> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         self.sink.record(record)
     }
 
     fn progress(&mut self, now: Time) {
-        self.progress.reach(now.0);
+        self.progress.set(now.0);
     }
 }
 
@@ -277,17 +277,17 @@ mod tests {
         }
     }
 
-    fn progress(screen: &Screen, patience: Duration) -> Progress {
+    fn progress(screen: &Screen, delay: Duration) -> Progress {
         let mut progress = Progress::on(Box::new(screen.clone()));
-        progress.draw(patience, |place| format!("{place} done"));
+        progress.draw(delay, |count| format!("{count} done"));
         progress
     }
 
     #[test]
-    fn the_line_comes_in_silence_and_goes_when_something_is_printed() {
+    fn line_appears_when_idle_and_is_erased_by_output() {
         let screen = Screen::default();
         let progress = progress(&screen, Duration::ZERO);
-        progress.one_more();
+        progress.increment();
         screen.wait_for("\rrunning for 0 s: 1 done");
         let mut out = screen.clone();
         writeln!(progress.above(&mut out), "hello").unwrap();
@@ -298,30 +298,30 @@ mod tests {
     }
 
     #[test]
-    fn a_run_says_when_it_ends_at_the_latest() {
+    fn run_progress_shows_the_time_limit() {
         assert_eq!(virtual_time(2_900_000, 5_000_001), "2 of at most 6 s of virtual time");
     }
 
     #[test]
-    fn without_a_terminal_lines_come_after_pauses_that_double() {
+    fn progress_is_logged_without_a_terminal() {
         let screen = Screen::default();
         let mut progress = Progress::on(Box::new(screen.clone()));
-        progress.log(Duration::from_millis(1), |place| format!("{place} done"));
-        progress.one_more();
+        progress.log(Duration::from_millis(1), |count| format!("{count} done"));
+        progress.increment();
         screen.wait_for("running for 0 s: 1 done\n");
         drop(progress);
         assert!(!screen.text().contains('\r'), "{:?}", screen.text());
     }
 
     #[test]
-    fn no_line_comes_amid_a_line_or_before_its_time() {
+    fn line_is_not_drawn_early_or_mid_line() {
         let screen = Screen::default();
         let mut out = screen.clone();
         let early = progress(&screen, Duration::from_secs(3_600));
         drop(early);
         let mut progress = Progress::on(Box::new(screen.clone()));
         // Set the flag before the thread starts, or the thread could draw before the write below.
-        progress.line.lock().amid_line = true;
+        progress.line.lock().mid_line = true;
         progress.draw(Duration::ZERO, |_| "no room".to_owned());
         write!(progress.above(&mut out), "Can I?").unwrap();
         thread::sleep(REFRESH * 2);

@@ -3,12 +3,12 @@
 use std::io;
 
 use crate::cli::args::{RunArgs, RunFormat};
-use crate::cli::error::{CliResult, ExitStatus, show, time};
+use crate::cli::error::{CliResult, ExitStatus, print_failure, time};
 use crate::cli::load::load_to_run;
 use crate::cli::nodes::named;
-use crate::cli::progress::{Progress, Stopwatch, Watched};
+use crate::cli::progress::{Progress, Stopwatch, ProgressSink};
 use crate::cli::terminal::width;
-use sim_runner::report::invariants::BreachReport;
+use sim_runner::report::invariants::ViolationReport;
 use sim_runner::report::json::JsonLines;
 use sim_runner::report::stats::StatsTable;
 use sim_runner::report::transcript::Transcript;
@@ -25,19 +25,19 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
         ..Options::default()
     };
     let stopwatch = Stopwatch::start();
-    let Finished { summary, report, .. } = carry_out(args, &plan, &options, out)?;
+    let Finished { summary, report, .. } = execute(args, &plan, &options, out)?;
     let wall_time = stopwatch.elapsed();
     if let Some(failure) = &summary.failure {
         out.flush()?;
-        show(err, &plan, failure);
+        print_failure(err, &plan, failure);
     }
     let mut outcome = summary.ending.into();
     if let Some(report) = report.filter(|_| args.check) {
         out.flush()?;
-        let _ = write!(err, "{}", BreachReport { report: &report, plan: &plan });
+        let _ = write!(err, "{}", ViolationReport { report: &report, plan: &plan });
         // A failure of the run itself takes precedence over invariant violations.
-        if let Some(broken) = report.worst().filter(|_| outcome == ExitStatus::Fine) {
-            outcome = broken.into();
+        if let Some(kind) = report.worst().filter(|_| outcome == ExitStatus::Success) {
+            outcome = kind.into();
         }
     }
     if args.stats {
@@ -48,7 +48,7 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
     Ok(outcome)
 }
 
-fn carry_out(
+fn execute(
     args: &RunArgs,
     plan: &Plan,
     options: &Options,
@@ -57,17 +57,17 @@ fn carry_out(
     let progress = &Progress::of_run(plan, options.until);
     let out = progress.above(out);
     if args.quiet {
-        return Ok(runner::run(plan, options, &mut Watched { sink: Silence, progress }));
+        return Ok(runner::run(plan, options, &mut ProgressSink { sink: Silence, progress }));
     }
     match args.format {
         RunFormat::Text => {
-            let mut watched = Watched { sink: Transcript::new(out).within(width()), progress };
+            let mut watched = ProgressSink { sink: Transcript::new(out).within(width()), progress };
             let finished = runner::run(plan, options, &mut watched);
             watched.sink.finish()?;
             Ok(finished)
         }
         RunFormat::Json => {
-            let mut watched = Watched { sink: JsonLines::new(out, plan), progress };
+            let mut watched = ProgressSink { sink: JsonLines::new(out, plan), progress };
             let finished = runner::run(plan, options, &mut watched);
             watched.sink.finish()?;
             Ok(finished)

@@ -7,5 +7,5 @@ use sim_scenario::schema::schema;
 
 pub(super) fn run(out: &mut dyn io::Write) -> CliResult {
     writeln!(out, "{:#}", schema())?;
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }

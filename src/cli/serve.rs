@@ -30,15 +30,15 @@ use sim_tools::verify::foreign_addresses;
 const TRIES: usize = 10;
 
 /// An error while starting or serving the cluster.
-enum Unserved {
+enum ServeError {
     /// The ports could not be bound. With `--port 0`, this is retried.
-    Closed(ServerError),
-    Wrong(CliError),
+    Bind(ServerError),
+    Other(CliError),
 }
 
-impl<E: Into<CliError>> From<E> for Unserved {
-    fn from(error: E) -> Unserved {
-        Unserved::Wrong(error.into())
+impl<E: Into<CliError>> From<E> for ServeError {
+    fn from(error: E) -> ServeError {
+        ServeError::Other(error.into())
     }
 }
 
@@ -49,10 +49,10 @@ pub(super) fn run(args: &ServeArgs, err: &mut dyn io::Write) -> CliResult {
         tries += 1;
         match serve(args, &origin, err) {
             Ok(status) => return Ok(status),
-            Err(Unserved::Wrong(error)) => return Err(error),
-            Err(Unserved::Closed(ServerError::Port { .. }))
+            Err(ServeError::Other(error)) => return Err(error),
+            Err(ServeError::Bind(ServerError::Port { .. }))
                 if args.port == Some(0) && tries < TRIES => {}
-            Err(Unserved::Closed(error)) => return Err(refused(error)),
+            Err(ServeError::Bind(error)) => return Err(server_error(error)),
         }
     }
 }
@@ -61,7 +61,7 @@ fn serve(
     args: &ServeArgs,
     origin: &ScenarioOrigin,
     err: &mut dyn io::Write,
-) -> Result<ExitStatus, Unserved> {
+) -> Result<ExitStatus, ServeError> {
     let path = args.file.as_deref().unwrap_or_else(|| "session".as_ref());
     let (name, imported) = (load::name(path), ImportedFiles::new(ScenarioFiles::of(path)));
     let reload = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &imported);
@@ -83,14 +83,14 @@ fn serve(
     let control = SocketAddr::new(args.bind.unwrap_or(local), control_port(args, &nodes)?);
     let recording =
         args.save.as_deref().map(|path| OutputFile::at(path, RECORDINGS)).transpose()?;
-    allow_many_files();
+    raise_file_limit();
     let speed = match args.speed {
         ServeSpeed::Real => Speed::Real,
         ServeSpeed::Max => Speed::Max,
         ServeSpeed::Step => Speed::Step,
     };
     let server = LiveCluster::open_at(args.bind, session, &begin, control, speed);
-    let mut server = server.map_err(Unserved::Closed)?;
+    let mut server = server.map_err(ServeError::Bind)?;
     let (first, last) = (nodes[0], nodes[nodes.len() - 1]);
     let first = SocketAddr::new(args.bind.unwrap_or(first.ip()), first.port());
     let command = args.command.split_first().map(|(program, words)| {
@@ -110,11 +110,11 @@ fn serve(
     // The server is dropped after the save, so a command that is still running finds the ports closed.
     let (saved, exit_code) =
         supervisor.finish(move || recording.map_or(Ok(()), |file| save(&file, server.session())));
-    served.map_err(refused)?;
+    served.map_err(server_error)?;
     saved?;
     match exit_code {
-        Some(0) | None => Ok(ExitStatus::Fine),
-        Some(code) => Err(CliError::Ended(code).into()),
+        Some(0) | None => Ok(ExitStatus::Success),
+        Some(code) => Err(CliError::ChildExited(code).into()),
     }
 }
 
@@ -130,7 +130,7 @@ fn scenario(
         None => origin.file.clone(),
         Some(0) => {
             let count = u16::try_from(without_port()?.nodes.len()).unwrap_or(u16::MAX);
-            origin.at_port(free_port(count).map_err(|error| refused(error.into()))?)?
+            origin.at_port(free_port(count).map_err(|error| server_error(error.into()))?)?
         }
         Some(port) => origin.at_port(port)?,
     };
@@ -154,20 +154,20 @@ fn cannot_start(error: RealError) -> CliError {
 fn control_port(args: &ServeArgs, nodes: &[SocketAddr]) -> CliResult<u16> {
     let first = nodes.iter().map(SocketAddr::port).min().unwrap_or(7_000);
     match args.control {
-        Some(0) => free_port(1).map_err(|error| refused(error.into())),
+        Some(0) => free_port(1).map_err(|error| server_error(error.into())),
         port => Ok(port.unwrap_or(first.saturating_sub(1))),
     }
 }
 
 /// Raises the soft limit on open files to the hard limit, since each client needs a file
 /// descriptor.
-fn allow_many_files() {
+fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     let _ =
         setrlimit(Resource::Nofile, rustix::process::Rlimit { current: limit.maximum, ..limit });
 }
 
-fn refused(error: ServerError) -> CliError {
+fn server_error(error: ServerError) -> CliError {
     let hint = match &error {
         ServerError::Port { .. } => "choose other ports with `--port N`, or free ones with `--port 0`",
         ServerError::Elsewhere(_) => {

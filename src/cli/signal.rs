@@ -13,10 +13,10 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
 
 /// By shell convention, a process killed by signal N exits with 128 + N.
-const CODE: u8 = 128;
+const SIGNAL_EXIT_BASE: u8 = 128;
 
 /// The time a command has to finish after a signal before the process exits anyway.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const GRACE_PERIOD: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(100);
 
 /// Records whether a termination signal has been received.
@@ -32,7 +32,7 @@ pub(super) struct Signals {
 pub(super) struct Signal(u8);
 
 impl Signals {
-    /// Installs the handlers. The process exits [`PATIENCE`] after the first signal, or immediately
+    /// Installs the handlers. The process exits [`GRACE_PERIOD`] after the first signal, or immediately
     /// on the second.
     pub(super) fn watch() -> Signals {
         let signals = Signals::default();
@@ -40,7 +40,7 @@ impl Signals {
         for signal in [SIGINT, SIGTERM] {
             // If registration fails, the first signal kills the process and the last saved state
             // remains.
-            let code = i32::from(CODE) + signal;
+            let code = i32::from(SIGNAL_EXIT_BASE) + signal;
             let _ = flag::register_conditional_shutdown(signal, code, is_fatal.clone());
             let _ = flag::register(signal, is_fatal.clone());
             let _ = flag::register_usize(signal, number.clone(), signal as usize);
@@ -50,7 +50,7 @@ impl Signals {
             loop {
                 thread::sleep(POLL);
                 if let Some(signal) = watched.caught() {
-                    thread::sleep(PATIENCE);
+                    thread::sleep(GRACE_PERIOD);
                     signal.give_up();
                 }
             }
@@ -88,7 +88,7 @@ impl Signal {
 
     /// Exits with an error message after the grace period has expired.
     pub(super) fn give_up(self) -> ! {
-        let (seconds, name) = (PATIENCE.as_secs(), self.name());
+        let (seconds, name) = (GRACE_PERIOD.as_secs(), self.name());
         // Another thread may be blocked on stderr, and must not keep this one from exiting.
         thread::spawn(move || {
             writeln!(io::stderr(), "error: still busy {seconds} s after {name}; exiting")
@@ -99,7 +99,7 @@ impl Signal {
 
     /// Returns the conventional exit code for this signal.
     pub(super) fn exit_code(self) -> u8 {
-        CODE + self.0
+        SIGNAL_EXIT_BASE + self.0
     }
 
     pub(super) fn name(self) -> &'static str {

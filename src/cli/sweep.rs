@@ -4,17 +4,17 @@ use std::io;
 use std::num::NonZeroUsize;
 
 use crate::cli::args::{SweepArgs, SweepFormat, version_key};
-use crate::cli::error::{CliError, CliResult, ExitStatus, say, show};
+use crate::cli::error::{CliError, CliResult, ExitStatus, print_error, print_failure};
 use crate::cli::jobs;
 use crate::cli::load::load;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::Progress;
 use crate::cli::signal::Signals;
 use crate::cli::vary::{varied, without_each};
-use crate::cli::versions::judge_by_invariants;
+use crate::cli::versions::keep_only_invariant_checks;
 use sim_runner::report::sweep::{SweepReport, VariedCase, VariedReport};
 use sim_runner::runner::record::Ending;
-use sim_runner::story::telling::count;
+use sim_runner::story::narration::count;
 use sim_runner::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
@@ -23,14 +23,14 @@ use sim_scenario::step::Step;
 const SWEEPS: OutputKind = OutputKind { name: "the result of a sweep", matches: is_result };
 
 pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
-    seeds_are_said_once(args)?;
+    reject_seed_override(args)?;
     let comparison = comparison(args)?;
     let settings = || comparison.cases.iter().map(|(_, set)| set);
     let cases = settings().map(|set| {
         let mut plan = load(&args.file, set)?;
         let measures = measures(args, &plan)?;
         if measures.is_empty() {
-            judge_by_invariants(&mut plan);
+            keep_only_invariant_checks(&mut plan);
         }
         Ok((plan, measures))
     });
@@ -40,14 +40,14 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     let signals = Signals::watch();
     let results = cases.iter().map(|(plan, measures)| {
         let sweep = Sweep { plan, measures, seeds: args.seeds };
-        carry_out(&sweep, jobs::count(&args.jobs), &signals)
+        run_sweep(&sweep, jobs::count(&args.jobs), &signals)
     });
     let mut results: Vec<Results> = results.collect::<Result<_, _>>()?;
     let (done, all): (usize, usize) =
         (results.iter().map(|it| it.runs.len()).sum(), args.seeds.count() * cases.len());
-    let seeds = whole_part(&mut results, args.seeds);
+    let seeds = keep_complete(&mut results, args.seeds);
     // Never overwrite an earlier result with a partial one.
-    let kept = output.as_ref().is_some_and(|output| done < all && output.has_earlier());
+    let kept = output.as_ref().is_some_and(|output| done < all && output.has_previous());
     if let Some(seeds) = seeds {
         let title = &cases[0].0.header.title;
         match output.filter(|_| !kept) {
@@ -60,9 +60,9 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     }
     // With `--without-each`, the cases mostly fail in the same way, so show only the first. The
     // table has the counts.
-    let told = if args.without_each { 1 } else { cases.len() };
-    for (((plan, _), set), results) in cases.iter().zip(settings()).zip(&results).take(told) {
-        tell_failures(args, set, plan, results, err);
+    let reported = if args.without_each { 1 } else { cases.len() };
+    for (((plan, _), set), results) in cases.iter().zip(settings()).zip(&results).take(reported) {
+        print_failures(args, set, plan, results, err);
     }
     if let Some(signal) = signals.caught().filter(|_| done < all) {
         let what = if comparison.cases.len() > 1 { "runs" } else { "seeds" };
@@ -73,9 +73,9 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     Ok(results
         .iter()
         .map(outcome)
-        .filter(|it| *it != ExitStatus::Fine)
+        .filter(|it| *it != ExitStatus::Success)
         .min()
-        .unwrap_or(ExitStatus::Fine))
+        .unwrap_or(ExitStatus::Success))
 }
 
 /// Returns true if the text looks like the output of a sweep: a table, CSV, JSON or SVG.
@@ -90,9 +90,9 @@ fn is_result(head: &str) -> bool {
 /// Truncates the results so that every remaining sweep covers the same seeds, and returns those
 /// seeds. After an interruption, this keeps the completed sweeps, or the completed part of the
 /// first.
-fn whole_part(results: &mut Vec<Results>, seeds: Seeds) -> Option<Seeds> {
-    let whole = results.iter().take_while(|it| it.runs.len() == seeds.count()).count();
-    results.truncate(whole.max(1));
+fn keep_complete(results: &mut Vec<Results>, seeds: Seeds) -> Option<Seeds> {
+    let complete = results.iter().take_while(|it| it.runs.len() == seeds.count()).count();
+    results.truncate(complete.max(1));
     seeds.first_few(results.first()?.runs.len())
 }
 
@@ -122,7 +122,7 @@ fn comparison(args: &SweepArgs) -> CliResult<Comparison> {
 }
 
 /// Rejects `--set seed=N`, which would be silently ignored in favour of `--seeds`.
-fn seeds_are_said_once(args: &SweepArgs) -> CliResult<()> {
+fn reject_seed_override(args: &SweepArgs) -> CliResult<()> {
     for pair in args.set.iter().chain(&args.vary) {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         if key.trim().trim_matches(['"', '\'']) == "seed" {
@@ -138,18 +138,18 @@ fn seeds_are_said_once(args: &SweepArgs) -> CliResult<()> {
 /// empty when comparing scenarios that expect invariants to hold, since the violations are compared
 /// instead.
 fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
-    let asked: Result<Vec<Vec<Measure>>, BadMeasure> =
+    let requested: Result<Vec<Vec<Measure>>, BadMeasure> =
         args.measure.iter().map(|text| Measure::parse_all(text, plan)).collect();
-    let asked = asked.map_err(|BadMeasure { message, hint }| CliError::Usage(message, hint))?;
-    let asked = asked.concat();
-    for (at, measure) in asked.iter().enumerate() {
-        if asked[..at].contains(measure) {
+    let requested = requested.map_err(|BadMeasure { message, hint }| CliError::Usage(message, hint))?;
+    let requested = requested.concat();
+    for (at, measure) in requested.iter().enumerate() {
+        if requested[..at].contains(measure) {
             let message = format!("measure `{}` is given twice", measure.name);
             return Err(CliError::usage(message, "remove the duplicate"));
         }
     }
     if !args.measure.is_empty() {
-        return Ok(asked);
+        return Ok(requested);
     }
     let all = Measure::all_of(plan);
     let expects = |step: &PlannedStep| matches!(step.step, Step::ExpectInvariants(_));
@@ -162,11 +162,11 @@ fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
     Ok(all)
 }
 
-fn carry_out(sweep: &Sweep<'_>, threads: NonZeroUsize, signals: &Signals) -> CliResult<Results> {
+fn run_sweep(sweep: &Sweep<'_>, threads: NonZeroUsize, signals: &Signals) -> CliResult<Results> {
     let all = sweep.seeds.count();
     let progress = Progress::start(move |done| format!("{done} of {all} runs"));
-    let goes_on = || signals.caught().is_none();
-    let results = sweep.run_while(threads, &goes_on, &|| progress.one_more());
+    let should_continue = || signals.caught().is_none();
+    let results = sweep.run_while(threads, &should_continue, &|| progress.increment());
     results.map_err(jobs::no_threads)
 }
 
@@ -202,7 +202,7 @@ fn print(
 }
 
 /// Prints the first failed run and the command that reproduces it.
-fn tell_failures(
+fn print_failures(
     args: &SweepArgs,
     set: &[String],
     plan: &Plan,
@@ -211,7 +211,7 @@ fn tell_failures(
 ) {
     let Some(first) = results.failures().next() else { return };
     if let Some(failure) = &first.failure {
-        show(err, plan, failure);
+        print_failure(err, plan, failure);
     }
     let (failed, of, seed) = (results.failures().count(), results.runs.len(), first.seed.0);
     let mut replay = format!("sim run {} --seed {seed}", args.file.display());
@@ -220,12 +220,12 @@ fn tell_failures(
     }
     let message = format!("{failed} of {of} runs failed, the first with seed {seed}");
     // If stderr is closed, the exit code still reports the failure.
-    let _ = say(err, &message, &format!("run `{replay}` to reproduce it"));
+    let _ = print_error(err, &message, &format!("run `{replay}` to reproduce it"));
 }
 
 /// Returns the most severe exit status: a failed assertion, then a step that could not run, then a
 /// timeout.
 fn outcome(results: &Results) -> ExitStatus {
     let failures = results.failures().filter(|run| run.ending != Ending::Stopped);
-    failures.map(|run| ExitStatus::from(run.ending)).min().unwrap_or(ExitStatus::Fine)
+    failures.map(|run| ExitStatus::from(run.ending)).min().unwrap_or(ExitStatus::Success)
 }

@@ -14,7 +14,7 @@ pub(super) fn width() -> Width {
     if !io::stdout().is_terminal() {
         return Width::default();
     }
-    let asked = env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
-    let said = || terminal_size_of(io::stdout()).map(|(Columns(columns), _)| columns.into());
-    asked.or_else(said).filter(|columns| *columns > 0).map_or(Width::default(), Width::of_terminal)
+    let from_env = env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
+    let detected = || terminal_size_of(io::stdout()).map(|(Columns(columns), _)| columns.into());
+    from_env.or_else(detected).filter(|columns| *columns > 0).map_or(Width::default(), Width::of_terminal)
 }

@@ -3,14 +3,14 @@
 use std::io;
 
 use crate::cli::args::{TimelineArgs, TimelineFormat};
-use crate::cli::error::{CliError, CliResult, show, time};
+use crate::cli::error::{CliError, CliResult, print_failure, time};
 use crate::cli::load::load_to_run;
-use crate::cli::progress::{Progress, Watched};
+use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::terminal::width;
 use sim_runner::report::timeline::{SVG_NODES_MAX, TimelineReport};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::{Attention, Story, Timeline};
+use sim_runner::story::{RecordingOptions, Story, Timeline};
 use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Time};
 
@@ -30,12 +30,12 @@ pub(super) fn run(
             return Err(CliError::usage(message, "`sim page` shows larger clusters"));
         }
         TimelineFormat::Svg => with_deliveries(&plan),
-        _ => listen(&plan, &options, &Attention::default()),
+        _ => record(&plan, &options, &RecordingOptions::default()),
     };
     let timeline = Timeline::of(&story);
     let report = TimelineReport {
-        from: moment("--since", args.since.as_ref(), &story, timeline.zero)?,
-        to: moment("--until", args.until.as_ref(), &story, timeline.zero)?,
+        from: timeline_time("--since", args.since.as_ref(), &story, timeline.zero)?,
+        to: timeline_time("--until", args.until.as_ref(), &story, timeline.zero)?,
         story: &story,
         timeline: &timeline,
     };
@@ -46,26 +46,26 @@ pub(super) fn run(
     }
     if let Some(failure) = &story.summary.failure {
         out.flush()?;
-        show(err, &plan, failure);
+        print_failure(err, &plan, failure);
     }
     Ok(story.summary.ending.into())
 }
 
 /// Runs a plan and records its events.
-pub(super) fn listen<'a>(plan: &'a Plan, options: &Options, attention: &Attention) -> Story<'a> {
+pub(super) fn record<'a>(plan: &'a Plan, options: &Options, attention: &RecordingOptions) -> Story<'a> {
     let progress = &Progress::of_run(plan, options.until);
-    Story::listen(plan, options, attention, &mut Watched { sink: Silence, progress })
+    Story::with_options(plan, options, attention, &mut ProgressSink { sink: Silence, progress })
 }
 
 /// Runs a plan and also records whether each message was delivered, which diagrams need.
 pub(super) fn with_deliveries(plan: &Plan) -> Story<'_> {
     let progress = &Progress::of_run(plan, None);
     let options = Options { without_logs: true, ..Options::default() };
-    Story::with_deliveries(plan, &options, &mut Watched { sink: Silence, progress })
+    Story::with_deliveries(plan, &options, &mut ProgressSink { sink: Silence, progress })
 }
 
 /// Parses a time option. An offset is relative to `zero`, the origin of the printed timeline.
-pub(super) fn moment(
+pub(super) fn timeline_time(
     option: &str,
     text: Option<&String>,
     story: &Story<'_>,

@@ -4,11 +4,11 @@ use std::io;
 
 use crate::cli::args::{VerifyArgs, VerifyFormat};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::load::{load_to_run, tell};
+use crate::cli::load::{load_to_run, print_notes};
 use crate::cli::output;
 use crate::cli::progress::Progress;
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::roster::HOME;
+use sim_scenario::roster::DEFAULT_IP;
 use sim_scenario::step::Step;
 use sim_tools::real::RealError;
 use sim_tools::real::program::ServerProgram;
@@ -34,22 +34,22 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     // Invariants need access to the internal state of every node, which real servers do not
     // provide.
     plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
-    let mistakes = impossible(&plan);
-    if !mistakes.is_empty() {
-        return Err(reject(mistakes));
+    let errors = impossible(&plan);
+    if !errors.is_empty() {
+        return Err(reject(errors));
     }
     if let Some(keep) = &args.keep {
         // Otherwise the servers would load the nodes.conf and data files of an earlier run.
         let mut directories = (0..args.runs).map(|index| run_directory(keep, index.into()));
         directories.try_for_each(|directory| output::check_unused(&directory))?;
     }
-    let program = ServerProgram::ask(&args.server)?;
+    let program = ServerProgram::detect(&args.server)?;
     let client = args.cli.clone().or_else(|| program.client()).ok_or_else(|| {
         let message = format!("no redis-cli found next to {}", program.path.display());
         CliError::usage(message, "pass its path with `--cli`")
     })?;
-    if let Some(address) = plan.nodes.iter().map(|node| node.address).find(|it| it.ip() != HOME) {
-        tell(&[format!(
+    if let Some(address) = plan.nodes.iter().map(|node| node.address).find(|it| it.ip() != DEFAULT_IP) {
+        print_notes(&[format!(
             "real servers all run on this machine, so {address} is mapped to a port on 127.0.0.1"
         )]);
     }
@@ -64,7 +64,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
         seeds: args.seeds.count() as u64,
         keep: args.keep.as_deref(),
     };
-    let comparison = verification.compare_from(args.seeds.first(), &|| progress.one_more());
+    let comparison = verification.compare_from(args.seeds.first(), &|| progress.increment());
     drop(progress);
     let comparison = match comparison {
         Err(RealError::StepNotAllowed { span, refusal, .. }) => {
@@ -79,5 +79,5 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
         VerifyFormat::Text => write!(out, "{report}")?,
         VerifyFormat::Json => report.json(out)?,
     }
-    Ok(if comparison.is_same() { ExitStatus::Fine } else { ExitStatus::Unexpected })
+    Ok(if comparison.is_same() { ExitStatus::Success } else { ExitStatus::Failure })
 }

@@ -6,9 +6,9 @@ use rayon::prelude::*;
 
 use crate::cli::args::{VersionsArgs, version_key};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::load::tell;
+use crate::cli::load::print_notes;
 use crate::cli::terminal::width;
-use crate::shipped::Shipped;
+use crate::shipped::BuiltIn;
 use sim_runner::runner::record::{Ending, Silence};
 use sim_runner::runner::{self, Options};
 use sim_scenario::plan::Plan;
@@ -20,8 +20,8 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
     if args.weaknesses {
         return weaknesses(out);
     }
-    let asked = args.version.iter().map(|text| named(text)).collect::<Result<Vec<_>, _>>()?;
-    match asked[..] {
+    let requested = args.version.iter().map(|text| named(text)).collect::<Result<Vec<_>, _>>()?;
+    match requested[..] {
         [(name, version)] => {
             writeln!(
                 out,
@@ -45,7 +45,7 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
             write_rules(out, |_| true)?;
         }
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 /// Prints a table of which weaknesses reproduce on each version.
@@ -54,25 +54,25 @@ fn weaknesses(out: &mut dyn io::Write) -> CliResult {
     let names = Version::ALL.map(|(name, _)| name);
     let heads = names.iter().map(|name| format!("  {name:<10}"));
     writeln!(out, "{:WIDTH$}{}", "", heads.collect::<String>().trim_end())?;
-    for shipped in Shipped::all().filter(|shipped| shipped.name().starts_with("found/")) {
+    for shipped in BuiltIn::all().filter(|shipped| shipped.name().starts_with("found/")) {
         let name = shipped.name();
-        let shows = |version: &&str| shows(&shipped, version);
-        let shown = names.par_iter().map(shows).collect::<Result<Vec<bool>, _>>()?;
+        let check = |version: &&str| reproduces(&shipped, version);
+        let shown = names.par_iter().map(check).collect::<Result<Vec<bool>, _>>()?;
         let words = shown.iter().map(|shows| if *shows { "  present   " } else { "  absent    " });
         let name = name.trim_start_matches("found/");
         writeln!(out, "{name:WIDTH$}{}", words.collect::<String>().trim_end())?;
         out.flush()?;
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 /// Returns true if a weakness violates its invariant on `version` with any of a few seeds.
-fn shows(shipped: &Shipped, version: &str) -> CliResult<bool> {
+fn reproduces(shipped: &BuiltIn, version: &str) -> CliResult<bool> {
     const SEEDS: u64 = 5;
     let overrides = [version_key(version)];
     let plan = sim_scenario::load(&shipped.name(), shipped.text(), &overrides);
     let mut plan = plan.map_err(CliError::Rejected)?;
-    judge_by_invariants(&mut plan);
+    keep_only_invariant_checks(&mut plan);
     Ok((1..=SEEDS).any(|seed| {
         let options = Options { seed: Some(Seed(seed)), ..Options::default() };
         runner::run(&plan, &options, &mut Silence).summary.ending == Ending::Unexpected
@@ -81,7 +81,7 @@ fn shows(shipped: &Shipped, version: &str) -> CliResult<bool> {
 
 /// Removes every assertion except those on invariants. On another version, the same weakness may
 /// produce different epochs, roles or counts.
-pub(super) fn judge_by_invariants(plan: &mut Plan) {
+pub(super) fn keep_only_invariant_checks(plan: &mut Plan) {
     plan.steps.retain(|planned| {
         !matches!(
             planned.step,
@@ -97,7 +97,7 @@ pub(super) fn judge_by_invariants(plan: &mut Plan) {
 pub(super) fn named(text: &str) -> CliResult<(&'static str, Version)> {
     let resolved =
         Version::resolve(text).map_err(|error| CliError::Usage(error.to_string(), error.hint()))?;
-    tell(resolved.note.as_slice());
+    print_notes(resolved.note.as_slice());
     Ok((resolved.name, resolved.version))
 }
 
@@ -109,7 +109,7 @@ fn write_rules(out: &mut dyn io::Write, is_wanted: impl Fn(Rule) -> bool) -> io:
     }
     for rule in wanted {
         writeln!(out, "  {} ({})", rule.name(), rule.versions_text())?;
-        write!(out, "{}", width().hanging("      ", rule.sentence()))?;
+        write!(out, "{}", width().hanging("      ", rule.description()))?;
     }
     Ok(())
 }

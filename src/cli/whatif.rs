@@ -4,40 +4,40 @@ use std::io;
 use std::path::Path;
 
 use crate::cli::args::{WhatifArgs, WhatifFormat, version_key};
-use crate::cli::error::{CliError, CliResult, ExitStatus, show};
+use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure};
 use crate::cli::input::ScenarioFiles;
 use crate::cli::jobs;
-use crate::cli::load::{listing, name, tell, version_of};
+use crate::cli::load::{listing, name, print_notes, version_of};
 use crate::cli::progress::Progress;
 use crate::cli::terminal::width;
 use crate::cli::vary::{varied, without_each};
-use sim_scenario::listing::read_as_it_is;
+use sim_scenario::listing::read_for_analysis;
 use sim_scenario::{FileSource as _, draft};
 use sim_tools::diagnosis::Diagnosis;
 use sim_tools::report::whatif::{
-    Cases, NODE_TIMEOUT, RULES, Tried, Varied, WhatifReport, csv, down_already, is_down_already,
+    Cases, NODE_TIMEOUT, RULES, WhatifCaseResult, Varied, WhatifReport, csv, down_already, is_down_already,
     json,
 };
-use sim_tools::whatif::{Answer, Bench, Each, WhatifQuestion, as_typed};
+use sim_tools::whatif::{Answer, TrialRunner, Each, WhatifQuestion, as_typed};
 
 /// The default number of runs.
 const RUNS: u32 = 100;
 /// The default number of runs per case when comparing several, which keeps the total time
 /// reasonable.
-const RUNS_OF_EACH: u32 = 40;
+const RUNS_PER_CASE: u32 = 40;
 
 pub(super) fn run(
     args: &WhatifArgs,
     out: &mut dyn io::Write,
     err: &mut dyn io::Write,
 ) -> CliResult {
-    seeds_are_not_set(args)?;
+    reject_seed_override(args)?;
     let files = [(name(&args.nodes), listing(&args.nodes)?)];
-    let version = match says_version(args) {
+    let version = match has_version_option(args) {
         true => args.version.as_deref(),
         false => Some(version_of(&args.nodes, &files[0].1, args.config.as_deref())),
     };
-    let cluster = match draft::read_all(&files, |texts| read_as_it_is(texts[0].1)) {
+    let cluster = match draft::read_all(&files, |texts| read_for_analysis(texts[0].1)) {
         Ok(cluster) => cluster,
         Err(rejected) => {
             // If the cluster is already down, that is more useful to report than an incomplete
@@ -47,13 +47,13 @@ pub(super) fn run(
                 Ok(known)
                     if args.format == WhatifFormat::Text && down_already(&known, width(), out)? =>
                 {
-                    Ok(ExitStatus::Fine)
+                    Ok(ExitStatus::Success)
                 }
                 _ => Err(CliError::Rejected(rejected)),
             };
         }
     };
-    tell(&cluster.notes);
+    print_notes(&cluster.notes);
     let config = args.config.as_deref().and_then(Path::file_name);
     let files = ScenarioFiles::of(args.config.as_deref().unwrap_or(&args.nodes));
     let read = |name: &str| files.read(name);
@@ -70,46 +70,46 @@ pub(super) fn run(
     let pool = jobs::pool(&args.jobs)?;
     let compares = args.without_each || question.each().is_some();
     if args.runs.is_none() && compares {
-        question.runs = RUNS_OF_EACH;
+        question.runs = RUNS_PER_CASE;
     }
     match question.settings(&files) {
-        Ok(plan) => tell(&plan.notes),
+        Ok(plan) => print_notes(&plan.notes),
         // Report this error now, because errors from later loads would quote the outside file.
         Err(rejected) if files.has_read_outside() => return Err(CliError::Rejected(rejected)),
         // The settings may still be valid with the values of `--vary`.
         Err(_) => {}
     }
-    let asked = WhatifRun { args, question: &question, pool: &pool };
+    let whatif = WhatifRun { args, question: &question, pool: &pool };
     match (question.each(), &args.vary) {
         (Some(_), Some(vary)) => {
             let message = format!("`--vary {vary}` cannot be combined with `each`");
             Err(CliError::usage(message, "name a single host, zone or master instead"))
         }
-        (Some(each), None) => asked.each(each, out, err),
+        (Some(each), None) => whatif.each(each, out, err),
         (None, Some(vary)) => {
             let (key, values) = varied(vary)?;
             let set = |value: &str| (value.to_owned(), Some(format!("{key}={value}")));
-            asked.compare(key, values.into_iter().map(set).collect(), out, err)
+            whatif.compare(key, values.into_iter().map(set).collect(), out, err)
         }
         (None, None) if args.without_each => {
             let version = question.plan().map_err(CliError::Rejected)?.version();
             let left_out = without_each(version)?.into_iter().map(|(name, set)| (name, Some(set)));
             let all = [("all rules".to_owned(), None)].into_iter().chain(left_out);
-            asked.compare(RULES, all.collect(), out, err)
+            whatif.compare(RULES, all.collect(), out, err)
         }
-        (None, None) => asked.one(out, err),
+        (None, None) => whatif.one(out, err),
     }
 }
 
 /// Returns true if `--as`, `--set` or `--vary` selects the version.
-fn says_version(args: &WhatifArgs) -> bool {
+fn has_version_option(args: &WhatifArgs) -> bool {
     let is_version =
         |pair: &String| pair.split('=').next().is_some_and(|key| key.trim() == "cluster.version");
     args.version.is_some() || args.set.iter().chain(&args.vary).any(is_version)
 }
 
 /// Rejects `--set seed=N`, which would be ignored because each run has its own seed.
-fn seeds_are_not_set(args: &WhatifArgs) -> CliResult<()> {
+fn reject_seed_override(args: &WhatifArgs) -> CliResult<()> {
     let is_seed = |pair: &&String| pair.split('=').next().is_some_and(|key| key.trim() == "seed");
     match args.set.iter().chain(&args.vary).find(is_seed) {
         Some(pair) => {
@@ -139,40 +139,40 @@ struct WhatifRun<'a> {
 impl WhatifRun<'_> {
     /// Calls `answer` with a thread pool while showing progress. `all` is the total number of runs,
     /// if it is known.
-    fn on_bench<T>(&self, all: Option<usize>, answer: impl FnOnce(&Bench<'_>) -> T) -> T {
+    fn with_progress<T>(&self, all: Option<usize>, answer: impl FnOnce(&TrialRunner<'_>) -> T) -> T {
         let progress = Progress::start(move |done| match all {
             Some(all) => format!("{done} of {all} runs"),
             None => format!("{done} more runs"),
         });
-        answer(&Bench { pool: self.pool, done: &|| progress.one_more() })
+        answer(&TrialRunner { pool: self.pool, done: &|| progress.increment() })
     }
 
     fn one(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
         let runs = self.question.runs as usize;
-        let answer = self.on_bench(Some(runs), |bench| self.question.answer_in_short(bench));
+        let answer = self.with_progress(Some(runs), |bench| self.question.answer_without_advice(bench));
         let mut answer = answer.map_err(CliError::Rejected)?;
-        let outcome = tell_failure(&answer, err);
-        if outcome != ExitStatus::Fine {
+        let outcome = print_run_failure(&answer, err);
+        if outcome != ExitStatus::Success {
             return Ok(outcome);
         }
-        self.on_bench(None, |bench| self.question.advise(bench, &mut answer));
+        self.with_progress(None, |bench| self.question.advise(bench, &mut answer));
         for error in answer.untested.iter().filter_map(|rejected| rejected.diagnostics.first()) {
-            tell(&[format!("a mitigation was not tested: {}: {}", error.message, error.label)]);
+            print_notes(&[format!("a mitigation was not tested: {}: {}", error.message, error.label)]);
         }
         if self.args.format == WhatifFormat::Text {
             let report = WhatifReport { question: self.question, answer: &answer };
             report.text_about(&name(&self.args.nodes), width(), out)?;
-            return Ok(ExitStatus::Fine);
+            return Ok(ExitStatus::Success);
         }
-        self.records(&[Tried { name: self.question.faults.join("; "), answer }], out)
+        self.records(&[WhatifCaseResult { name: self.question.faults.join("; "), answer }], out)
     }
 
-    fn records(&self, tried: &[Tried], out: &mut dyn io::Write) -> CliResult {
+    fn records(&self, tried: &[WhatifCaseResult], out: &mut dyn io::Write) -> CliResult {
         match self.args.format {
             WhatifFormat::Csv => csv(tried, out)?,
             _ => json(tried, out)?,
         }
-        Ok(ExitStatus::Fine)
+        Ok(ExitStatus::Success)
     }
 
     /// Validates all questions, simulates each, and prints the results. `table` renders the text
@@ -182,26 +182,26 @@ impl WhatifRun<'_> {
         questions: Vec<(String, WhatifQuestion<'_>)>,
         out: &mut dyn io::Write,
         err: &mut dyn io::Write,
-        table: impl FnOnce(&[Tried], &mut dyn io::Write) -> io::Result<()>,
+        table: impl FnOnce(&[WhatifCaseResult], &mut dyn io::Write) -> io::Result<()>,
     ) -> CliResult {
         for (_, question) in &questions {
             question.plan().map_err(CliError::Rejected)?;
         }
         let runs = questions.len() * self.question.runs as usize;
-        let tried = self.on_bench(Some(runs), |bench| {
+        let tried = self.with_progress(Some(runs), |bench| {
             let each = questions.into_iter().map(|(name, question)| {
-                Ok(Tried { name, answer: question.answer_in_short(bench)? })
+                Ok(WhatifCaseResult { name, answer: question.answer_without_advice(bench)? })
             });
-            each.collect::<Result<Vec<Tried>, _>>()
+            each.collect::<Result<Vec<WhatifCaseResult>, _>>()
         });
         let tried = tried.map_err(CliError::Rejected)?;
-        let outcomes = tried.iter().map(|tried| tell_failure(&tried.answer, err));
-        match outcomes.max().unwrap_or(ExitStatus::Fine) {
-            ExitStatus::Fine if self.args.format == WhatifFormat::Text => table(&tried, out)?,
-            ExitStatus::Fine => return self.records(&tried, out),
+        let outcomes = tried.iter().map(|tried| print_run_failure(&tried.answer, err));
+        match outcomes.max().unwrap_or(ExitStatus::Success) {
+            ExitStatus::Success if self.args.format == WhatifFormat::Text => table(&tried, out)?,
+            ExitStatus::Success => return self.records(&tried, out),
             worse => return Ok(worse),
         }
-        Ok(ExitStatus::Fine)
+        Ok(ExitStatus::Success)
     }
 
     fn each(&self, each: Each, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
@@ -217,7 +217,7 @@ impl WhatifRun<'_> {
             (case.name, WhatifQuestion { faults: case.faults, ..self.question.clone() })
         });
         self.try_all(questions.collect(), out, err, |tried, out| {
-            let first = |is_it: fn(&Answer) -> bool| tried.iter().position(|it| is_it(&it.answer));
+            let first = |predicate: fn(&Answer) -> bool| tried.iter().position(|it| predicate(&it.answer));
             let worst = first(|it| !it.is_survived()).or_else(|| first(Answer::needs_a_return));
             let example = match is_down_already(tried) {
                 true => format!("sim diagnose {nodes}"),
@@ -241,26 +241,26 @@ impl WhatifRun<'_> {
             (name, question)
         });
         let questions: Vec<_> = questions.collect();
-        let price = |bench: &Bench<'_>| {
+        let price = |bench: &TrialRunner<'_>| {
             let each = questions.iter().map(|(_, question)| match key {
-                NODE_TIMEOUT => question.hasty(bench),
+                NODE_TIMEOUT => question.stall_failovers(bench),
                 _ => None,
             });
             each.collect::<Vec<_>>()
         };
         self.try_all(questions.clone(), out, err, |tried, out| {
-            Varied { key, tried, hasty: &self.on_bench(None, price) }.table_within(width(), out)
+            Varied { key, tried, hasty: &self.with_progress(None, price) }.table_within(width(), out)
         })
     }
 }
 
 /// Prints an error in the run itself, such as a fault that matched no node.
-fn tell_failure(answer: &Answer, err: &mut dyn io::Write) -> ExitStatus {
+fn print_run_failure(answer: &Answer, err: &mut dyn io::Write) -> ExitStatus {
     match answer.trial.failure() {
         Some(failure) => {
-            show(err, &answer.plan, failure);
-            ExitStatus::Unexpected
+            print_failure(err, &answer.plan, failure);
+            ExitStatus::Failure
         }
-        None => ExitStatus::Fine,
+        None => ExitStatus::Success,
     }
 }

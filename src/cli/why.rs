@@ -6,44 +6,44 @@ use crate::cli::args::{WhyArgs, WhyFormat};
 use crate::cli::error::{CliError, CliResult, ExitStatus, time};
 use crate::cli::load::load_to_run;
 use crate::cli::terminal::width;
-use crate::cli::timeline::{listen, moment};
+use crate::cli::timeline::{record, timeline_time};
 use sim_runner::report::why::{PromptsReport, WhyReport};
 use sim_runner::runner::Options;
-use sim_runner::story::Attention;
+use sim_runner::story::RecordingOptions;
 use sim_runner::story::why::{Answer, NoAnswer, Question, answer, prompts, zero};
 use sim_scenario::plan::Plan;
 
 pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
     let plan = load_to_run(&args.scenario)?;
-    let Some(asked) = &args.question else { return offer(args, &plan, out) };
-    let question = Question::parse(asked, &plan).map_err(CliError::Rejected)?;
+    let Some(text) = &args.question else { return suggest_questions(args, &plan, out) };
+    let question = Question::parse(text, &plan).map_err(CliError::Rejected)?;
     // Validate the time before running the scenario.
     time("--at", args.at.as_ref(), &plan)?;
-    let answer = match (find(args, &plan, &question)?, question.milder()) {
+    let answer = match (find(args, &plan, &question)?, question.fallback()) {
         (Err(_), Some(milder)) => find(args, &plan, &milder)?,
         (found, _) => found,
     };
     let answer = answer.map_err(|NoAnswer { message, hint }| CliError::Usage(message, hint))?;
-    let report = WhyReport { question: asked, answer: &answer };
+    let report = WhyReport { question: text, answer: &answer };
     match args.format {
         WhyFormat::Text => report.text_within(width(), out)?,
         WhyFormat::Json => report.json(out)?,
         WhyFormat::Dot => report.dot(out)?,
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 /// Runs the scenario and answers the question from its recorded events.
 fn find(args: &WhyArgs, plan: &Plan, question: &Question) -> CliResult<Result<Answer, NoAnswer>> {
     let judged = matches!(question, Question::Broken(_));
     let options = Options { without_logs: true, judged, ..Options::default() };
-    let story = listen(plan, &options, &question.attention());
-    let at = moment("--at", args.at.as_ref(), &story, zero(&story))?;
+    let story = record(plan, &options, &question.recording_options());
+    let at = timeline_time("--at", args.at.as_ref(), &story, zero(&story))?;
     Ok(answer(&story, question, at))
 }
 
 /// Prints questions that can be asked about this run.
-fn offer(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> CliResult {
+fn suggest_questions(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> CliResult {
     let needs_question = match (&args.at, args.format) {
         (Some(_), _) => Some("`--at`"),
         (None, WhyFormat::Dot) => Some("`--format dot`"),
@@ -54,8 +54,8 @@ fn offer(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> CliResult {
         return Err(CliError::Usage(format!("{option} needs a question"), hint));
     }
     let options = Options { without_logs: true, judged: true, ..Options::default() };
-    let attention = Attention { refusals: true, ..Attention::default() };
-    let story = listen(plan, &options, &attention);
+    let attention = RecordingOptions { refusals: true, ..RecordingOptions::default() };
+    let story = record(plan, &options, &attention);
     let scenario = args.scenario.file.display().to_string();
     let prompts = prompts(&story);
     let report = PromptsReport { scenario: &scenario, zero: zero(&story), prompts: &prompts };
@@ -63,5 +63,5 @@ fn offer(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> CliResult {
         WhyFormat::Json => report.json(out)?,
         _ => report.text(out)?,
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }

@@ -25,38 +25,38 @@ const LEAP: Span = Span::millis(100);
 pub(super) struct VirtualClock {
     pub(super) speed: Speed,
     /// A virtual time and the elapsed wall-clock time that it corresponds to.
-    set: (Time, Duration),
+    anchor: (Time, Duration),
 }
 
 impl VirtualClock {
-    pub(super) fn new(speed: Speed, now: Time, ran: Duration) -> VirtualClock {
-        VirtualClock { speed, set: (now, ran) }
+    pub(super) fn new(speed: Speed, now: Time, elapsed: Duration) -> VirtualClock {
+        VirtualClock { speed, anchor: (now, elapsed) }
     }
 
     /// Anchors the virtual time `now` to the current wall-clock time.
-    pub(super) fn set(&mut self, now: Time, ran: Duration) {
-        self.set = (now, ran);
+    pub(super) fn set(&mut self, now: Time, elapsed: Duration) {
+        self.anchor = (now, elapsed);
     }
 
     /// Returns the virtual time that the simulation should advance to.
-    pub(super) fn due(&self, now: Time, ran: Duration) -> Time {
+    pub(super) fn due(&self, now: Time, elapsed: Duration) -> Time {
         match self.speed {
-            Speed::Real => self.on_the_wall(ran),
+            Speed::Real => self.wall_time(elapsed),
             Speed::Max => now + LEAP,
             Speed::Step => now,
         }
     }
 
-    fn on_the_wall(&self, ran: Duration) -> Time {
-        let (set, then) = self.set;
-        let passed = u64::try_from(ran.saturating_sub(then).as_micros()).unwrap_or(u64::MAX / 2);
+    fn wall_time(&self, elapsed: Duration) -> Time {
+        let (set, then) = self.anchor;
+        let passed = u64::try_from(elapsed.saturating_sub(then).as_micros()).unwrap_or(u64::MAX / 2);
         set + Span(passed)
     }
 
     /// Returns how long the server can sleep before `event` is due.
-    pub(super) fn until(&self, event: Time, ran: Duration) -> Duration {
+    pub(super) fn until(&self, event: Time, elapsed: Duration) -> Duration {
         match self.speed {
-            Speed::Real => Duration::from_micros(event.0.saturating_sub(self.on_the_wall(ran).0)),
+            Speed::Real => Duration::from_micros(event.0.saturating_sub(self.wall_time(elapsed).0)),
             Speed::Max | Speed::Step => Duration::ZERO,
         }
     }
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_follows_the_wall_from_where_it_was_set() {
+    fn real_speed_follows_the_wall_clock_from_the_anchor() {
         let ran = Duration::from_secs;
         let mut clock = VirtualClock::new(Speed::Real, Time(5_000_000), ran(1));
         assert_eq!(clock.due(Time(5_000_000), ran(3)), Time(7_000_000));
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn step_by_step_no_time_passes_by_itself() {
+    fn step_speed_does_not_advance_by_itself() {
         let clock = VirtualClock::new(Speed::Step, Time(5), Duration::ZERO);
         assert_eq!(clock.due(Time(9), Duration::from_secs(100)), Time(9));
     }

@@ -28,13 +28,13 @@ pub(super) struct RealConnection {
     /// Whether the client has closed its side of the connection.
     pub(super) has_ended: bool,
     /// Whether to close the connection once the output is flushed.
-    pub(super) closes: bool,
+    pub(super) close_after_flush: bool,
     /// Whether the socket may still have data to read.
-    pub(super) is_unread: bool,
+    pub(super) has_unread: bool,
     /// Whether the input buffer holds complete commands that have not been parsed yet.
     has_backlog: bool,
     /// Whether the poller reported a hang-up or an error.
-    pub(super) hangs_up: bool,
+    pub(super) has_hung_up: bool,
     /// Whether the connection is already queued for flushing.
     pub(super) is_touched: bool,
 }
@@ -48,10 +48,10 @@ impl RealConnection {
             written: 0,
             pending: 0,
             has_ended: false,
-            closes: false,
-            is_unread: false,
+            close_after_flush: false,
+            has_unread: false,
             has_backlog: false,
-            hangs_up: false,
+            has_hung_up: false,
             is_touched: false,
         }
     }
@@ -64,8 +64,8 @@ impl RealConnection {
         commands: &mut Vec<Args>,
     ) -> Option<ProtocolError> {
         let mut taken = 0;
-        self.is_unread = true;
-        while !self.has_backlog && taken < INPUT_TURN && self.has_room() && !self.closes {
+        self.has_unread = true;
+        while !self.has_backlog && taken < INPUT_TURN && self.has_room() && !self.close_after_flush {
             match self.stream.read(buffer) {
                 Ok(0) => self.has_ended = true,
                 Ok(count) => {
@@ -73,15 +73,15 @@ impl RealConnection {
                     self.requests.push(&buffer[..count]);
                     // A short read has drained the socket. Read again only to pick up a reported
                     // EOF.
-                    if count == buffer.len() || self.hangs_up {
+                    if count == buffer.len() || self.has_hung_up {
                         continue;
                     }
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                Err(_) => (self.has_ended, self.closes) = (true, true),
+                Err(_) => (self.has_ended, self.close_after_flush) = (true, true),
             }
-            self.is_unread = false;
+            self.has_unread = false;
             break;
         }
         self.has_backlog = true;
@@ -90,12 +90,12 @@ impl RealConnection {
                 Ok(Some(command)) => commands.push(command),
                 other => {
                     self.has_backlog = false;
-                    let is_endless = self.requests.kept_bytes() > COMMAND_MAX;
+                    let is_endless = self.requests.buffered_bytes() > COMMAND_MAX;
                     return other.err().or(is_endless.then_some(ProtocolError::Length));
                 }
             }
         }
-        self.is_unread = true;
+        self.has_unread = true;
         None
     }
 
@@ -124,6 +124,6 @@ impl RealConnection {
         }
         self.out.clear();
         self.written = 0;
-        !(self.closes || self.has_ended && self.pending == 0 && !self.has_backlog)
+        !(self.close_after_flush || self.has_ended && self.pending == 0 && !self.has_backlog)
     }
 }

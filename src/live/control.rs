@@ -27,7 +27,7 @@ pub(super) enum ControlCommand {
     Help,
     Ping,
     /// CLIENT or SELECT, which client libraries send on connecting. Both are ignored.
-    Introduction,
+    ConnectionSetup,
     /// HELLO with the requested protocol version.
     Hello(i64),
     /// Stops the server.
@@ -51,13 +51,13 @@ SIM SHUTDOWN                          stop the server";
 ///
 /// # Errors
 /// Returns a RESP error message, starting with its error code, if the command is not supported.
-pub(super) fn order(args: &Args) -> Result<ControlCommand, String> {
+pub(super) fn parse(args: &Args) -> Result<ControlCommand, String> {
     let words: Vec<String> =
         args.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
     let first = words[0].to_ascii_uppercase();
     match first.as_str() {
         "PING" => return Ok(ControlCommand::Ping),
-        "CLIENT" | "SELECT" => return Ok(ControlCommand::Introduction),
+        "CLIENT" | "SELECT" => return Ok(ControlCommand::ConnectionSetup),
         "HELLO" => {
             let protocol = words.get(1).map_or("2", String::as_str);
             return match protocol {
@@ -75,7 +75,7 @@ pub(super) fn order(args: &Args) -> Result<ControlCommand, String> {
     }
     let line = match &words[1..] {
         [line] => line.trim().to_owned(),
-        words => words.iter().map(|word| word_of(word)).collect::<Vec<_>>().join(" "),
+        words => words.iter().map(|word| quote_argument(word)).collect::<Vec<_>>().join(" "),
     };
     let (word, rest) = line.split_once(' ').unwrap_or((&line, ""));
     let rest = rest.trim().to_owned();
@@ -102,7 +102,7 @@ pub(super) fn order(args: &Args) -> Result<ControlCommand, String> {
 }
 
 /// Quotes an argument if it is empty or contains whitespace.
-fn word_of(word: &str) -> String {
+fn quote_argument(word: &str) -> String {
     match word.contains(char::is_whitespace) || word.is_empty() {
         true => format!("\"{}\"", word.replace('\\', "\\\\").replace('"', "\\\"")),
         false => word.to_owned(),
@@ -115,26 +115,26 @@ mod tests {
     use sim_store::resp::args;
 
     #[test]
-    fn a_step_comes_as_one_word_or_as_many() {
+    fn step_can_be_one_argument_or_several() {
         let step = Ok(ControlCommand::Step("kill 7002 for 30s".to_owned()));
-        assert_eq!(order(&args(["SIM", "kill 7002 for 30s"])), step);
-        assert_eq!(order(&args(["sim", "kill", "7002", "for", "30s"])), step);
-        let quoted = order(&args(["SIM", "redis-cli", "-p", "7000", "set", "a", "b c"]));
+        assert_eq!(parse(&args(["SIM", "kill 7002 for 30s"])), step);
+        assert_eq!(parse(&args(["sim", "kill", "7002", "for", "30s"])), step);
+        let quoted = parse(&args(["SIM", "redis-cli", "-p", "7000", "set", "a", "b c"]));
         assert_eq!(quoted, Ok(ControlCommand::Step("redis-cli -p 7000 set a \"b c\"".to_owned())));
     }
 
     #[test]
-    fn its_own_words_are_no_steps() {
-        let said = |words: &str| order(&args(words.split(' ')));
-        assert_eq!(said("SIM reset"), Ok(ControlCommand::Reset));
-        assert_eq!(said("SIM scenario bare"), Ok(ControlCommand::Scenario(false)));
+    fn subcommands_are_not_parsed_as_steps() {
+        let command = |words: &str| parse(&args(words.split(' ')));
+        assert_eq!(command("SIM reset"), Ok(ControlCommand::Reset));
+        assert_eq!(command("SIM scenario bare"), Ok(ControlCommand::Scenario(false)));
         assert_eq!(
-            said("SIM watch cluster ok"),
+            command("SIM watch cluster ok"),
             Ok(ControlCommand::Watch("cluster ok".to_owned()))
         );
-        assert_eq!(said("SIM why"), Ok(ControlCommand::Why(String::new())));
+        assert_eq!(command("SIM why"), Ok(ControlCommand::Why(String::new())));
         let plain = "why did 7000 fail?".to_owned();
-        assert_eq!(said("SIM why did 7000 fail?"), Ok(ControlCommand::Why(plain)));
-        assert!(said("SET a b").is_err());
+        assert_eq!(command("SIM why did 7000 fail?"), Ok(ControlCommand::Why(plain)));
+        assert!(command("SET a b").is_err());
     }
 }

@@ -12,7 +12,7 @@ mod control;
 mod outbound;
 mod peers;
 mod ports;
-mod questions;
+mod analysis;
 mod server;
 
 pub use clock::Speed;

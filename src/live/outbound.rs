@@ -38,7 +38,7 @@ impl OutboundCheck {
         while let Ok(Some(command)) = requests.take() {
             self.allowlist.command(&command)?;
         }
-        match requests.kept_bytes() {
+        match requests.buffered_bytes() {
             0 => Ok(()),
             _ => Err(NotAllowed::new("a malformed command", "it cannot be checked")),
         }

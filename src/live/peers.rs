@@ -17,7 +17,7 @@ use crate::live::server::ServerError;
 use sim_engine::codec::{Replies, bus, write_reply};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
-use sim_engine::world::remote::{RemoteAct, RemoteEvent, RemoteLink};
+use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
 use sim_store::id::{Endpoint, NodeId};
 use sim_store::resp::Args;
 
@@ -159,13 +159,13 @@ impl RealPeers {
     pub(super) fn of(session: &LiveSession<'_>, first: usize) -> RealPeers {
         let nodes = || (0..).map(NodeNo).zip(&session.plan().nodes);
         let servers: Vec<(NodeNo, SocketAddr)> =
-            nodes().filter(|(_, its)| its.real).map(|(node, its)| (node, its.address)).collect();
+            nodes().filter(|(_, planned)| planned.real).map(|(node, planned)| (node, planned.address)).collect();
         let mut ports = BTreeMap::new();
         if !servers.is_empty() {
-            for (token, (node, its)) in (first..).map(Token).zip(nodes()) {
-                let port = its.address.port().saturating_add(Endpoint::BUS_PORT_OFFSET);
-                let address = SocketAddr::new(its.address.ip(), port);
-                if !its.real {
+            for (token, (node, planned)) in (first..).map(Token).zip(nodes()) {
+                let port = planned.address.port().saturating_add(Endpoint::BUS_PORT_OFFSET);
+                let address = SocketAddr::new(planned.address.ip(), port);
+                if !planned.real {
                     ports.insert(token, (node, RealPort::closed(address, token)));
                 }
             }
@@ -187,14 +187,14 @@ impl RealPeers {
     /// which is not modelled.
     pub(super) fn refusal(&self, session: &LiveSession<'_>, command: &Args) -> Option<String> {
         let [cluster, replicate, master] = command.as_slice() else { return None };
-        let is_asked = cluster.eq_ignore_ascii_case(b"cluster")
+        let is_replicate = cluster.eq_ignore_ascii_case(b"cluster")
             && replicate.eq_ignore_ascii_case(b"replicate");
-        if !is_asked {
+        if !is_replicate {
             return None;
         }
         let master = NodeId::from_argument(master)?;
-        let is_it = |(node, _): &&(NodeNo, SocketAddr)| session.id_of_server(*node) == Some(master);
-        let (_, address) = self.servers.iter().find(is_it)?;
+        let is_target = |(node, _): &&(NodeNo, SocketAddr)| session.id_of_server(*node) == Some(master);
+        let (_, address) = self.servers.iter().find(is_target)?;
         Some(format!("{address} is a real server, and replicating from one is not modelled"))
     }
 
@@ -232,42 +232,42 @@ impl RealPeers {
         }
         if let Some((node, port)) = self.ports.get(&token) {
             while let Some(Ok((stream, _))) = port.listener().map(TcpListener::accept) {
-                let its = PeerConnection::new(stream, PeerState::Unknown(*node), true);
-                register(its, next_token, registry, &mut self.connections)?;
+                let connection = PeerConnection::new(stream, PeerState::Unknown(*node), true);
+                register(connection, next_token, registry, &mut self.connections)?;
             }
             return Ok(true);
         }
-        let Some(its) = self.connections.get_mut(&token) else { return Ok(false) };
-        if let PeerState::Dialling(link) = its.state {
-            let is_refused = !matches!(its.stream.take_error(), Ok(None));
-            match its.stream.peer_addr() {
+        let Some(connection) = self.connections.get_mut(&token) else { return Ok(false) };
+        if let PeerState::Dialling(link) = connection.state {
+            let is_refused = !matches!(connection.stream.take_error(), Ok(None));
+            match connection.stream.peer_addr() {
                 _ if is_refused => {
                     self.end(token, session, registry);
                     return Ok(true);
                 }
                 Ok(_) => {
-                    its.state = PeerState::Open(link);
-                    session.act_as_server(link, RemoteAct::Accept);
+                    connection.state = PeerState::Open(link);
+                    session.act_as_server(link, RemoteAction::Accept);
                 }
                 Err(_) => return Ok(true),
             }
         }
         let mut messages = Vec::new();
-        let is_unread = its.read(&mut messages);
-        let mut goes_on = its.write();
-        let is_bus = its.is_bus();
+        let has_more = connection.read(&mut messages);
+        let mut is_open = connection.write();
+        let is_bus = connection.is_bus();
         for message in messages {
             if is_bus {
                 self.outbound.learn(&message);
             }
             match self.link_of(token, &message, session) {
-                Some(link) => session.act_as_server(link, RemoteAct::Say(message)),
-                None => goes_on = false,
+                Some(link) => session.act_as_server(link, RemoteAction::Say(message)),
+                None => is_open = false,
             }
         }
-        match is_unread {
-            Ok(is_unread) if goes_on => {
-                if is_unread {
+        match has_more {
+            Ok(has_more) if is_open => {
+                if has_more {
                     self.unread.insert(token);
                 }
             }
@@ -277,7 +277,7 @@ impl RealPeers {
     }
 
     /// Resumes reading from connections that reached their per-turn limit.
-    pub(super) fn read_the_rest(
+    pub(super) fn resume_reads(
         &mut self,
         session: &mut LiveSession<'_>,
         registry: &Registry,
@@ -302,45 +302,45 @@ impl RealPeers {
         message: &[u8],
         session: &mut LiveSession<'_>,
     ) -> Option<RemoteLink> {
-        let its = self.connections.get_mut(&token)?;
-        let PeerState::Unknown(node) = its.state else { return its.link() };
+        let connection = self.connections.get_mut(&token)?;
+        let PeerState::Unknown(node) = connection.state else { return connection.link() };
         let port = bus::sender_port(message)?;
         let (_, from) = self.servers.iter().find(|(_, server)| server.port() == port)?;
         let mut to = session.plan().nodes[node.index()].address;
         to.set_port(to.port().saturating_add(Endpoint::BUS_PORT_OFFSET));
         let link = session.connect_as_server(*from, to);
-        its.state = PeerState::Open(link);
+        connection.state = PeerState::Open(link);
         self.tokens.insert(link, token);
         Some(link)
     }
 
     /// Forwards the output of virtual nodes to the real servers.
-    pub(super) fn pass_on(
+    pub(super) fn forward(
         &mut self,
         session: &mut LiveSession<'_>,
         registry: &Registry,
         next_token: &mut usize,
     ) -> Result<(), ServerError> {
-        while let Some((link, event)) = session.heard_by_server() {
+        while let Some((link, event)) = session.take_server_event() {
             match event {
                 RemoteEvent::Dialled(to) => match TcpStream::connect(to) {
                     Ok(stream) => {
                         let is_bus = !self.servers.iter().any(|(_, server)| *server == to);
-                        let its = PeerConnection::new(stream, PeerState::Dialling(link), is_bus);
-                        let token = register(its, next_token, registry, &mut self.connections)?;
+                        let connection = PeerConnection::new(stream, PeerState::Dialling(link), is_bus);
+                        let token = register(connection, next_token, registry, &mut self.connections)?;
                         self.tokens.insert(link, token);
                     }
-                    Err(_) => session.act_as_server(link, RemoteAct::Close),
+                    Err(_) => session.act_as_server(link, RemoteAction::Close),
                 },
                 RemoteEvent::Said(bytes) => {
                     let Some(&token) = self.tokens.get(&link) else { continue };
-                    let Some(its) = self.connections.get_mut(&token) else { continue };
-                    match its.is_bus() {
+                    let Some(connection) = self.connections.get_mut(&token) else { continue };
+                    match connection.is_bus() {
                         true => self.outbound.packet(&bytes)?,
                         false => self.outbound.command(&bytes)?,
                     }
-                    its.out.extend_from_slice(&bytes);
-                    if !its.write() {
+                    connection.out.extend_from_slice(&bytes);
+                    if !connection.write() {
                         self.end(token, session, registry);
                     }
                 }
@@ -358,15 +358,15 @@ impl RealPeers {
     fn end(&mut self, token: Token, session: &mut LiveSession<'_>, registry: &Registry) {
         if let Some(link) = self.connections.get(&token).and_then(PeerConnection::link) {
             self.tokens.remove(&link);
-            session.act_as_server(link, RemoteAct::Close);
+            session.act_as_server(link, RemoteAction::Close);
         }
         self.forget(token, registry);
     }
 
     fn forget(&mut self, token: Token, registry: &Registry) {
-        if let Some(mut its) = self.connections.remove(&token) {
+        if let Some(mut connection) = self.connections.remove(&token) {
             // Closing the socket deregisters it anyway.
-            let _ = registry.deregister(&mut its.stream);
+            let _ = registry.deregister(&mut connection.stream);
         }
     }
 
@@ -379,14 +379,14 @@ impl RealPeers {
 }
 
 fn register(
-    mut its: PeerConnection,
+    mut connection: PeerConnection,
     next_token: &mut usize,
     registry: &Registry,
     connections: &mut BTreeMap<Token, PeerConnection>,
 ) -> io::Result<Token> {
     let token = Token(*next_token);
     *next_token += 1;
-    registry.register(&mut its.stream, token, Interest::READABLE | Interest::WRITABLE)?;
-    connections.insert(token, its);
+    registry.register(&mut connection.stream, token, Interest::READABLE | Interest::WRITABLE)?;
+    connections.insert(token, connection);
     Ok(token)
 }

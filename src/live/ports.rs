@@ -22,11 +22,11 @@ pub(super) enum PortState {
 pub(super) struct RealPort {
     pub(super) address: SocketAddr,
     token: Token,
-    is: PortIs,
+    socket: PortSocket,
 }
 
 #[derive(Debug)]
-enum PortIs {
+enum PortSocket {
     Open(TcpListener),
     Closed,
     /// A listener with a full accept queue, which makes the kernel drop further SYNs.
@@ -35,7 +35,7 @@ enum PortIs {
 
 impl RealPort {
     pub(super) fn closed(address: SocketAddr, token: Token) -> RealPort {
-        RealPort { address, token, is: PortIs::Closed }
+        RealPort { address, token, socket: PortSocket::Closed }
     }
 
     /// Changes how the port responds.
@@ -43,40 +43,40 @@ impl RealPort {
     /// # Errors
     /// Returns an error if another process has bound the port.
     pub(super) fn set(&mut self, state: PortState, registry: &Registry) -> io::Result<()> {
-        let is_so = match &self.is {
-            PortIs::Open(_) => state == PortState::Open,
-            PortIs::Closed => state == PortState::Refusing,
-            PortIs::Full(_) => state == PortState::Silent,
+        let is_unchanged = match &self.socket {
+            PortSocket::Open(_) => state == PortState::Open,
+            PortSocket::Closed => state == PortState::Refusing,
+            PortSocket::Full(_) => state == PortState::Silent,
         };
-        if is_so {
+        if is_unchanged {
             return Ok(());
         }
-        if let PortIs::Open(listener) = &mut self.is {
+        if let PortSocket::Open(listener) = &mut self.socket {
             registry.deregister(listener)?;
         }
-        self.is = PortIs::Closed;
-        self.is = match state {
-            PortState::Refusing => PortIs::Closed,
-            PortState::Silent => PortIs::Full(full(self.address)?),
+        self.socket = PortSocket::Closed;
+        self.socket = match state {
+            PortState::Refusing => PortSocket::Closed,
+            PortState::Silent => PortSocket::Full(saturated_listener(self.address)?),
             PortState::Open => {
                 let mut listener = TcpListener::bind(self.address)?;
                 registry.register(&mut listener, self.token, Interest::READABLE)?;
-                PortIs::Open(listener)
+                PortSocket::Open(listener)
             }
         };
         Ok(())
     }
 
     pub(super) fn listener(&self) -> Option<&TcpListener> {
-        match &self.is {
-            PortIs::Open(listener) => Some(listener),
+        match &self.socket {
+            PortSocket::Open(listener) => Some(listener),
             _ => None,
         }
     }
 }
 
 /// Creates a listener with the smallest backlog, and a connection that fills it.
-fn full(address: SocketAddr) -> io::Result<[Socket; 2]> {
+fn saturated_listener(address: SocketAddr) -> io::Result<[Socket; 2]> {
     let socket = || Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP));
     let (listener, plug) = (socket()?, socket()?);
     listener.set_reuse_address(true)?;
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_accepts_refuses_or_says_nothing() {
+    fn port_accepts_refuses_or_times_out() {
         let address = SocketAddr::from(([127, 0, 0, 1], free_port(1).unwrap()));
         let poll = mio::Poll::new().unwrap();
         let mut port = RealPort::closed(address, Token(1));

@@ -1,6 +1,6 @@
 //! The event loop of `sim serve`: advances virtual time, reads requests and writes replies.
 
-mod answers;
+mod commands;
 mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ use crate::live::peers::RealPeers;
 use crate::live::ports::{PortState, RealPort};
 use crate::live::server::requests::{ControlQueue, ControlRequest};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::external::ClientAct;
+use sim_engine::stage::external::ClientAction;
 use sim_engine::world::{ClientEvent, ProcessStatus};
 use sim_runner::runner::session::SessionCondition;
 use sim_scenario::diagnostic::Rejected;
@@ -83,7 +83,7 @@ pub enum ServerError {
 
 /// The kind of peer on a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum OtherEnd {
+enum ConnectionKind {
     Control,
     /// A client of the cluster, with its ID in the session.
     Client(u32),
@@ -91,7 +91,7 @@ enum OtherEnd {
 
 /// A pending `SIM WATCH`, or a wait that follows the wall clock.
 #[derive(Debug)]
-struct WatchedUntil {
+struct PendingWatch {
     connection: Token,
     /// The condition and its source text, or `None` for a plain delay.
     condition: Option<(SessionCondition, String)>,
@@ -110,7 +110,7 @@ pub struct LiveCluster<'a> {
     ports: Vec<RealPort>,
     control: TcpListener,
     peers: RealPeers,
-    connections: BTreeMap<Token, (OtherEnd, RealConnection)>,
+    connections: BTreeMap<Token, (ConnectionKind, RealConnection)>,
     clients: BTreeMap<u32, Token>,
     next_token: usize,
     /// Connections that need to be flushed or closed.
@@ -121,7 +121,7 @@ pub struct LiveCluster<'a> {
     unread: BTreeSet<Token>,
     /// The total number of replies that clients are waiting for.
     awaited: usize,
-    watches: Vec<WatchedUntil>,
+    watches: Vec<PendingWatch>,
     queue: ControlQueue,
     buffer: Vec<u8>,
     /// A reusable buffer for the commands read from one connection.
@@ -167,7 +167,7 @@ impl<'a> LiveCluster<'a> {
             let address = match bind {
                 // Clients follow redirections to the announced address, so it must belong to this
                 // machine.
-                Some(_) if !is_local && !is_mine(node.address.ip()) => {
+                Some(_) if !is_local && !is_local_address(node.address.ip()) => {
                     return Err(ServerError::Elsewhere(node.address));
                 }
                 Some(_) if !taken.insert(port) => return Err(ServerError::Shared(port)),
@@ -215,12 +215,12 @@ impl<'a> LiveCluster<'a> {
         &self.session
     }
 
-    /// Serves clients until `SIM SHUTDOWN`, or until `goes_on` returns false.
+    /// Serves clients until `SIM SHUTDOWN`, or until `should_continue` returns false.
     ///
     /// # Errors
     /// Returns an error if a system call fails.
-    pub fn serve(&mut self, mut goes_on: impl FnMut() -> bool) -> Result<(), ServerError> {
-        self.serve_with(|| if goes_on() { ServeControl::Continue } else { ServeControl::Stop })
+    pub fn serve(&mut self, mut should_continue: impl FnMut() -> bool) -> Result<(), ServerError> {
+        self.serve_with(|| if should_continue() { ServeControl::Continue } else { ServeControl::Stop })
     }
 
     /// Serves clients until `SIM SHUTDOWN`, or until `control` returns [`ServeControl::Stop`]. `control` is also called
@@ -234,7 +234,7 @@ impl<'a> LiveCluster<'a> {
     ) -> Result<(), ServerError> {
         let mut events = Events::with_capacity(1024);
         while !self.is_over && control() != ServeControl::Stop {
-            self.turn(&mut events, self.patience())?;
+            self.turn(&mut events, self.poll_timeout())?;
             self.run_steps(&mut events, &mut control)?;
             self.write_all()?;
         }
@@ -242,31 +242,31 @@ impl<'a> LiveCluster<'a> {
     }
 
     /// Reads the sockets and handles their input. During a step, only that step advances virtual time.
-    fn turn(&mut self, events: &mut Events, patience: Duration) -> Result<(), ServerError> {
-        match self.poll.poll(events, Some(patience)) {
+    fn turn(&mut self, events: &mut Events, timeout: Duration) -> Result<(), ServerError> {
+        match self.poll.poll(events, Some(timeout)) {
             Err(error) if error.kind() == ErrorKind::Interrupted => return Ok(()),
             outcome => outcome?,
         }
-        self.let_time_pass();
-        self.hear();
+        self.advance_time();
+        self.deliver_client_events();
         for event in &*events {
             self.handle(event)?;
         }
         for token in std::mem::take(&mut self.unaccepted) {
             self.accept(token)?;
         }
-        self.read_the_rest();
+        self.resume_reads();
         self.dispatch()?;
         self.exchange_with_peers()?;
-        self.answer_those_who_wait();
-        self.look_at_watches();
+        self.run_ahead_for_replies();
+        self.poll_watches();
         self.exchange_with_peers()?;
         self.set_ports()
     }
 
     /// Advances the simulation to the current time, in small increments if real servers must keep
     /// up.
-    fn let_time_pass(&mut self) {
+    fn advance_time(&mut self) {
         let now = self.session.now();
         let mut due = self.clock.due(now, self.launched.elapsed());
         if !self.peers.is_empty() {
@@ -280,14 +280,14 @@ impl<'a> LiveCluster<'a> {
     fn exchange_with_peers(&mut self) -> Result<(), ServerError> {
         if !self.peers.is_empty() && !self.session.is_in_step() {
             let (session, registry) = (&mut self.session, self.poll.registry());
-            self.peers.read_the_rest(session, registry, &mut self.next_token)?;
-            self.peers.pass_on(session, registry, &mut self.next_token)?;
+            self.peers.resume_reads(session, registry, &mut self.next_token)?;
+            self.peers.forward(session, registry, &mut self.next_token)?;
         }
         Ok(())
     }
 
     /// Returns the timeout for the next poll.
-    fn patience(&self) -> Duration {
+    fn poll_timeout(&self) -> Duration {
         let has_input = self.unread.iter().any(|&token| self.can_be_read(token));
         if has_input || self.peers.has_unread() || self.queue.has_step() {
             return Duration::ZERO;
@@ -304,20 +304,20 @@ impl<'a> LiveCluster<'a> {
     fn can_be_read(&self, token: Token) -> bool {
         self.connections.get(&token).is_some_and(|(end, connection)| {
             connection.has_room()
-                && (*end != OtherEnd::Control || connection.pending < PIPELINE_MAX)
+                && (*end != ConnectionKind::Control || connection.pending < PIPELINE_MAX)
         })
     }
 
     /// Runs `act` on a connection, updates the count of pending replies and queues the connection
     /// for flushing.
     fn with(&mut self, token: Token, act: impl FnOnce(&mut RealConnection)) {
-        if let Some((end, its)) = self.connections.get_mut(&token) {
-            let before = its.pending;
-            act(its);
-            if *end != OtherEnd::Control {
-                self.awaited = self.awaited + its.pending - before;
+        if let Some((end, connection)) = self.connections.get_mut(&token) {
+            let before = connection.pending;
+            act(connection);
+            if *end != ConnectionKind::Control {
+                self.awaited = self.awaited + connection.pending - before;
             }
-            if !std::mem::replace(&mut its.is_touched, true) {
+            if !std::mem::replace(&mut connection.is_touched, true) {
                 self.touched.push(token);
             }
         }
@@ -333,7 +333,7 @@ impl<'a> LiveCluster<'a> {
             return Ok(());
         }
         if event.is_read_closed() || event.is_error() {
-            self.with(token, |its| its.hangs_up = true);
+            self.with(token, |connection| connection.has_hung_up = true);
         }
         self.read(token);
         Ok(())
@@ -356,21 +356,21 @@ impl<'a> LiveCluster<'a> {
             };
             // Best effort: without TCP_NODELAY, replies are only slower.
             let _ = stream.set_nodelay(true);
-            let its = Token(self.next_token);
+            let stream_token = Token(self.next_token);
             self.next_token += 1;
             let interest = Interest::READABLE | Interest::WRITABLE;
-            self.poll.registry().register(&mut stream, its, interest)?;
+            self.poll.registry().register(&mut stream, stream_token, interest)?;
             let peer = match token {
-                CONTROL => OtherEnd::Control,
+                CONTROL => ConnectionKind::Control,
                 Token(port) => {
                     let client = self.session.new_client();
-                    self.clients.insert(client, its);
+                    self.clients.insert(client, stream_token);
                     let node = self.session.plan().nodes[port - 1].address;
-                    self.session.act(client, ClientAct::Connect(node, Some(from)));
-                    OtherEnd::Client(client)
+                    self.session.act(client, ClientAction::Connect(node, Some(from)));
+                    ConnectionKind::Client(client)
                 }
             };
-            self.connections.insert(its, (peer, RealConnection::new(stream)));
+            self.connections.insert(stream_token, (peer, RealConnection::new(stream)));
         }
     }
 
@@ -385,9 +385,9 @@ impl<'a> LiveCluster<'a> {
         let (mut commands, mut buffer) =
             (std::mem::take(&mut self.commands), std::mem::take(&mut self.buffer));
         let (mut error, mut is_unread) = (None, false);
-        self.with(token, |its| {
-            error = its.read(&mut buffer, &mut commands);
-            is_unread = its.is_unread;
+        self.with(token, |connection| {
+            error = connection.read(&mut buffer, &mut commands);
+            is_unread = connection.has_unread;
         });
         if is_unread {
             self.unread.insert(token);
@@ -398,10 +398,10 @@ impl<'a> LiveCluster<'a> {
         (self.commands, self.buffer) = (commands, buffer);
         let Some(reply) = error.map(|error| Reply::err(error.to_string())) else { return };
         // Replies to earlier commands must be written first.
-        if peer == OtherEnd::Control {
+        if peer == ConnectionKind::Control {
             self.queue.push(token, self.launched.elapsed(), ControlRequest::Malformed(reply));
         } else {
-            self.answer_those_who_wait();
+            self.run_ahead_for_replies();
             self.reply(token, reply);
             self.close_after_output(token);
         }
@@ -410,16 +410,16 @@ impl<'a> LiveCluster<'a> {
     fn take_commands(
         &mut self,
         token: Token,
-        peer: OtherEnd,
+        peer: ConnectionKind,
         commands: impl Iterator<Item = Args>,
     ) {
         for command in commands.map(Arc::new) {
-            if is_from_a_browser(&command) {
+            if is_http_request(&command) {
                 return self.close_after_output(token);
             }
             self.with(token, |connection| connection.pending += 1);
-            let OtherEnd::Client(client) = peer else {
-                let request = match control::order(&command) {
+            let ConnectionKind::Client(client) = peer else {
+                let request = match control::parse(&command) {
                     Ok(command) => ControlRequest::Command(command),
                     Err(message) => ControlRequest::Invalid(Reply::Error(message)),
                 };
@@ -429,16 +429,16 @@ impl<'a> LiveCluster<'a> {
             match self.peers.refusal(&self.session, &command) {
                 Some(why) => {
                     // Replies to earlier commands must be written first.
-                    self.answer_those_who_wait();
+                    self.run_ahead_for_replies();
                     self.reply(token, Reply::err(why));
                 }
-                None => self.session.act(client, ClientAct::Send(command)),
+                None => self.session.act(client, ClientAction::Send(command)),
             }
         }
     }
 
     /// Resumes reading from connections that reached their per-turn limit.
-    fn read_the_rest(&mut self) {
+    fn resume_reads(&mut self) {
         for token in std::mem::take(&mut self.unread) {
             if self.can_be_read(token) {
                 self.read(token);
@@ -449,16 +449,16 @@ impl<'a> LiveCluster<'a> {
     }
 
     fn close_after_output(&mut self, token: Token) {
-        self.with(token, |its| its.closes = true);
+        self.with(token, |connection| connection.close_after_flush = true);
     }
 
     fn reply(&mut self, token: Token, reply: impl Into<Frame>) {
-        self.with(token, |its| its.take_reply(reply.into()));
+        self.with(token, |connection| connection.take_reply(reply.into()));
     }
 
     /// Forwards replies and disconnections from the session to the real clients.
-    fn hear(&mut self) {
-        while let Some((client, event)) = self.session.heard() {
+    fn deliver_client_events(&mut self) {
+        while let Some((client, event)) = self.session.take_client_event() {
             let Some(&token) = self.clients.get(&client) else { continue };
             match event {
                 ClientEvent::Connected => {}
@@ -475,7 +475,7 @@ impl<'a> LiveCluster<'a> {
 
     /// Runs slightly ahead of the wall clock, so that waiting clients get their replies
     /// immediately.
-    fn answer_those_who_wait(&mut self) {
+    fn run_ahead_for_replies(&mut self) {
         if self.awaited == 0 || self.session.is_in_step() {
             return;
         }
@@ -487,8 +487,8 @@ impl<'a> LiveCluster<'a> {
         let limit = wall + LEAD;
         while self.awaited > 0 && self.session.now() < limit {
             // Events other than replies also count, which only makes the call return earlier.
-            self.session.pass_until_heard_often(self.awaited, limit);
-            self.hear();
+            self.session.advance_until_client_events(self.awaited, limit);
+            self.deliver_client_events();
         }
     }
 
@@ -513,20 +513,20 @@ impl<'a> LiveCluster<'a> {
 
     fn write_all(&mut self) -> Result<(), ServerError> {
         for token in std::mem::take(&mut self.touched) {
-            let Some((_, its)) = self.connections.get_mut(&token) else { continue };
-            its.is_touched = false;
-            if its.write() {
+            let Some((_, connection)) = self.connections.get_mut(&token) else { continue };
+            connection.is_touched = false;
+            if connection.write() {
                 continue;
             }
             self.with(token, |connection| connection.pending = 0);
             self.unread.remove(&token);
-            let Some((peer, mut its)) = self.connections.remove(&token) else { continue };
-            self.poll.registry().deregister(&mut its.stream)?;
+            let Some((peer, mut connection)) = self.connections.remove(&token) else { continue };
+            self.poll.registry().deregister(&mut connection.stream)?;
             self.watches.retain(|watch| watch.connection != token);
-            if let OtherEnd::Client(client) = peer
+            if let ConnectionKind::Client(client) = peer
                 && self.clients.remove(&client).is_some()
             {
-                self.session.act(client, ClientAct::Close);
+                self.session.act(client, ClientAction::Close);
             }
         }
         Ok(())
@@ -534,13 +534,13 @@ impl<'a> LiveCluster<'a> {
 }
 
 /// Returns true if `ip` is a local address, by trying to bind it.
-fn is_mine(ip: IpAddr) -> bool {
+fn is_local_address(ip: IpAddr) -> bool {
     std::net::TcpListener::bind((ip, 0)).is_ok()
 }
 
 /// Detects an HTTP request. A web page can make a browser send one to any port, so Redis closes
 /// such connections, and so do we.
-fn is_from_a_browser(command: &Args) -> bool {
+fn is_http_request(command: &Args) -> bool {
     command.first().is_some_and(|word| {
         word.eq_ignore_ascii_case(b"post") || word.eq_ignore_ascii_case(b"host:")
     })

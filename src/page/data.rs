@@ -2,11 +2,11 @@
 
 use serde::Serialize;
 
-use crate::page::cast::ShownNodes;
+use crate::page::selection::ShownNodes;
 use crate::page::event::PageEvent;
-use crate::page::opening::{Opening, opening};
+use crate::page::initial_state::{InitialPageState, opening};
 use crate::page::reader::events;
-use crate::page::{Logged, Shown};
+use crate::page::{Logged, PageRun};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{self, Outage};
 use sim_runner::report::json::clock;
@@ -28,7 +28,7 @@ pub(crate) struct Data<'a> {
     /// The time of the first fault or command. The page displays times relative to this.
     zero: u64,
     nodes: Vec<PageNode<'a>>,
-    opening: Opening,
+    opening: InitialPageState,
     events: Vec<PageEvent>,
     workloads: Vec<PageWorkload<'a>>,
     /// Log lines as (time, node, level, text).
@@ -81,27 +81,27 @@ impl<'a> PageWorkload<'a> {
 /// acknowledgement times are skipped.
 fn lost(summary: &workload::Summary) -> Vec<(u64, u64, u64)> {
     let span = |(number, event): (usize, &workload::Event)| {
-        let its = summary.losses.iter().filter(|loss| loss.event == number);
-        let times = its.filter_map(|loss| loss.acknowledged).map(|(at, _)| at.0);
+        let losses = summary.losses.iter().filter(|loss| loss.event == number);
+        let times = losses.filter_map(|loss| loss.acknowledged).map(|(at, _)| at.0);
         Some((times.clone().min()?, times.max()?, event.lost))
     };
     summary.events.iter().enumerate().filter_map(span).collect()
 }
 
 impl<'a> Data<'a> {
-    pub(crate) fn of(run: &Shown<'a>) -> Data<'a> {
-        let Shown { name, story, timeline, logs, only } = *run;
+    pub(crate) fn of(run: &PageRun<'a>) -> Data<'a> {
+        let PageRun { name, story, timeline, logs, only } = *run;
         let plan = story.plan;
-        let cast = ShownNodes::of(story, timeline, only);
+        let selected = ShownNodes::of(story, timeline, only);
         let node = |node: NodeNo| PageNode {
             name: timeline.names.of_node(node),
             address: plan.roster.address(node).to_string(),
             id: story.id(node).map(|id| id.to_string()).unwrap_or_default(),
             timeout: plan.nodes[node.index()].config.node_timeout.0,
             plain: !plan.roster.is_member(node),
-            left_out: plan.roster.is_member(node) && !cast.has(node),
+            left_out: plan.roster.is_member(node) && !selected.has(node),
         };
-        let is_shown = |logged: &&Logged| logged.at >= timeline.zero && cast.has(logged.line.node);
+        let is_shown = |logged: &&Logged| logged.at >= timeline.zero && selected.has(logged.line.node);
         Data {
             title: &plan.header.title,
             scenario: name,
@@ -111,8 +111,8 @@ impl<'a> Data<'a> {
             start: clock(plan.header.start + Span::ZERO),
             zero: timeline.zero.0,
             nodes: plan.roster.all().map(node).collect(),
-            opening: opening(story, timeline.zero, &cast),
-            events: events(story, timeline, &cast),
+            opening: opening(story, timeline.zero, &selected),
+            events: events(story, timeline, &selected),
             workloads: story.workloads.iter().map(PageWorkload::of).collect(),
             log: logs
                 .iter()

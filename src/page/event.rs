@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::page::cast::ShownNodes;
+use crate::page::selection::ShownNodes;
 use sim_engine::network::NodeNo;
 
 #[derive(Serialize)]
@@ -237,8 +237,8 @@ impl PageEventKind {
     /// Returns true if this event belongs on a page that shows only the given nodes. Failure
     /// detection by hidden nodes is included when it concerns a visible node, so that the counts
     /// are right.
-    pub(super) fn is_told(&self, cast: &ShownNodes) -> bool {
-        let has = |node: u32| cast.has(NodeNo(node));
+    pub(super) fn is_visible(&self, selected: &ShownNodes) -> bool {
+        let has = |node: u32| selected.has(NodeNo(node));
         match *self {
             PageEventKind::Typed { .. }
             | PageEventKind::Fault { .. }

@@ -2,31 +2,31 @@
 
 use std::collections::BTreeMap;
 
-use crate::page::cast::ShownNodes;
+use crate::page::selection::ShownNodes;
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_runner::story::Story;
-use sim_runner::story::contents::Content;
+use sim_runner::story::contents::KeySample;
 use sim_store::time::Time;
 
-fn kind(content: &Content) -> PageEventKind {
-    let Content { node, key, value, .. } = content.clone();
+fn kind(content: &KeySample) -> PageEventKind {
+    let KeySample { node, key, value, .. } = content.clone();
     PageEventKind::Key { node: node.0, key, value }
 }
 
 /// Returns the keys that exist at time zero.
-pub(super) fn opening(story: &Story<'_>, zero: Time, cast: &ShownNodes) -> Vec<PageEventKind> {
+pub(super) fn opening(story: &Story<'_>, zero: Time, selected: &ShownNodes) -> Vec<PageEventKind> {
     let mut last = BTreeMap::new();
-    for content in story.contents.iter().filter(|its| its.at <= zero && cast.has(its.node)) {
+    for content in story.contents.iter().filter(|entry| entry.at <= zero && selected.has(entry.node)) {
         last.insert((content.node, &content.key), content);
     }
-    last.into_values().filter(|its| its.value.is_some()).map(kind).collect()
+    last.into_values().filter(|entry| entry.value.is_some()).map(kind).collect()
 }
 
 /// Adds an event for every change to a key after time zero.
-pub(super) fn add(story: &Story<'_>, zero: Time, cast: &ShownNodes, events: &mut Vec<PageEvent>) {
-    let later = story.contents.iter().filter(|its| its.at > zero && cast.has(its.node));
+pub(super) fn add(story: &Story<'_>, zero: Time, selected: &ShownNodes, events: &mut Vec<PageEvent>) {
+    let later = story.contents.iter().filter(|entry| entry.at > zero && selected.has(entry.node));
     let event =
-        |its: &Content| PageEvent { at: its.at.0, found: false, sent: None, what: kind(its) };
+        |entry: &KeySample| PageEvent { at: entry.at.0, found: false, sent: None, what: kind(entry) };
     events.extend(later.map(event));
     events.sort_by_key(|event| event.at);
 }

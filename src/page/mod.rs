@@ -4,23 +4,23 @@
 //! The page embeds each run as one JSON object, together with the scripts in `assets/page` that
 //! draw it. It makes no network requests, so it can be opened straight from disk.
 
-mod cast;
+mod selection;
 mod data;
 mod event;
-mod fates;
+mod delivery;
 mod keys;
 mod losses;
-mod moves;
-mod opening;
-mod played;
+mod slot_moves;
+mod initial_state;
+mod recorded_run;
 mod reader;
-mod silences;
-mod surplus;
+mod unanswered_pings;
+mod redundant_reports;
 
 use std::io::{self, Write};
 
 pub(crate) use crate::page::data::Data;
-pub use crate::page::played::Played;
+pub use crate::page::recorded_run::RecordedRun;
 
 use sim_engine::network::NodeNo;
 use sim_runner::report::write_json;
@@ -33,7 +33,7 @@ use sim_store::time::Time;
 pub const NODES_MAX: usize = 200;
 
 /// The HTML template, with placeholder comments for the stylesheet, the data and the scripts.
-const FRAME: &str = include_str!("../../assets/page/page.html");
+const TEMPLATE: &str = include_str!("../../assets/page/page.html");
 
 const STYLE: &str = include_str!("../../assets/page/page.css");
 
@@ -41,7 +41,7 @@ const STYLE: &str = include_str!("../../assets/page/page.css");
 const OPEN: &str = include_str!("../../assets/page/open.js");
 
 /// The placeholder in `open.js` that is replaced by `SCRIPTS`.
-const OF_THE_PAGE: &str = "  // The page-level scripts are inserted here.\n";
+const PAGE_SCRIPTS_MARKER: &str = "  // The page-level scripts are inserted here.\n";
 
 /// The page-level scripts, in dependency order.
 const SCRIPTS: [&str; 7] = [
@@ -55,7 +55,7 @@ const SCRIPTS: [&str; 7] = [
 ];
 
 /// The placeholder in `run.js` that is replaced by `RUN_SCRIPTS`.
-const OF_A_RUN: &str = "  // The per-run scripts are inserted here.\n";
+const RUN_SCRIPTS_MARKER: &str = "  // The per-run scripts are inserted here.\n";
 
 /// The scripts that are evaluated once for each run, in dependency order.
 const RUN_SCRIPTS: [&str; 11] = [
@@ -82,7 +82,7 @@ pub struct Logged {
 
 /// The inputs needed to render one run.
 #[derive(Debug)]
-pub struct Shown<'a> {
+pub struct PageRun<'a> {
     /// The display name, usually the scenario's file name.
     pub name: &'a str,
     pub story: &'a Story<'a>,
@@ -99,14 +99,14 @@ pub struct Shown<'a> {
 ///
 /// # Errors
 /// Returns an error if writing to `out` fails.
-pub fn html(runs: &[Shown<'_>], out: &mut dyn Write) -> io::Result<()> {
-    for line in FRAME.lines() {
+pub fn html(runs: &[PageRun<'_>], out: &mut dyn Write) -> io::Result<()> {
+    for line in TEMPLATE.lines() {
         match line.trim() {
             "<!-- style -->" => writeln!(out, "<style>\n{STYLE}</style>")?,
             "<!-- data -->" => runs.iter().try_for_each(|run| data(run, out))?,
             "<!-- scripts -->" => {
-                let scripts = SCRIPTS.join("\n").replace(OF_A_RUN, &RUN_SCRIPTS.join("\n"));
-                let scripts = OPEN.replace(OF_THE_PAGE, &scripts);
+                let scripts = SCRIPTS.join("\n").replace(RUN_SCRIPTS_MARKER, &RUN_SCRIPTS.join("\n"));
+                let scripts = OPEN.replace(PAGE_SCRIPTS_MARKER, &scripts);
                 writeln!(out, "<script>\n\"use strict\";\n{scripts}</script>")?;
             }
             _ => writeln!(out, "{line}")?,
@@ -115,7 +115,7 @@ pub fn html(runs: &[Shown<'_>], out: &mut dyn Write) -> io::Result<()> {
     Ok(())
 }
 
-fn data(run: &Shown<'_>, out: &mut dyn Write) -> io::Result<()> {
+fn data(run: &PageRun<'_>, out: &mut dyn Write) -> io::Result<()> {
     let mut json = Vec::new();
     write_json(&mut json, &Data::of(run))?;
     out.write_all(b"<script type=\"application/json\">")?;

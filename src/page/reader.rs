@@ -1,70 +1,70 @@
 //! Converts the events of a run into the page's event format.
 
-use crate::page::cast::ShownNodes;
+use crate::page::selection::ShownNodes;
 use crate::page::event::{PageEvent, PageEventKind};
-use crate::page::fates::Fates;
+use crate::page::delivery::DeliveryTracker;
 use crate::page::keys;
 use crate::page::losses;
-use crate::page::moves::PageEvents;
-use crate::page::opening::{begin, master};
-use crate::page::silences;
-use crate::page::surplus::Surplus;
+use crate::page::slot_moves::PageEvents;
+use crate::page::initial_state::{begin, master};
+use crate::page::unanswered_pings;
+use crate::page::redundant_reports::RedundantReports;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, Denial, FailEvidence, Mandate, Suspicion};
+use sim_node::effect::notice::{Coverage, Denial, FailEvidence, PromotionBasis, Suspicion};
 use sim_node::wire::packet::MessageType;
 use sim_runner::story::playback::how_ended;
-use sim_runner::story::timeline::{Plot, was_never_linked};
-use sim_runner::story::{Act, Story, Timeline, Turn};
+use sim_runner::story::timeline::{RowContent, was_never_linked};
+use sim_runner::story::{Act, Story, Timeline, StoryEvent};
 use sim_store::id::{GroupIx, NodeIx};
 
 /// Returns all events from time zero onwards that concern the displayed nodes.
-pub(super) fn events(story: &Story<'_>, timeline: &Timeline, cast: &ShownNodes) -> Vec<PageEvent> {
-    let mut reader = StoryReader { story, timeline, fates: Fates::of(story) };
-    let (mut surplus, mut moves) = (Surplus::default(), PageEvents::default());
+pub(super) fn events(story: &Story<'_>, timeline: &Timeline, selected: &ShownNodes) -> Vec<PageEvent> {
+    let mut reader = StoryReader { story, timeline, deliveries: DeliveryTracker::of(story) };
+    let (mut surplus, mut moves) = (RedundantReports::default(), PageEvents::default());
     let begin = begin(story, timeline.zero);
     for (number, turn) in story.turns.iter().enumerate() {
-        let mut events = reader.fates.unheard(turn.at);
+        let mut events = reader.deliveries.undelivered_reports(turn.at);
         if number >= begin {
             events.extend(reader.event(number, turn));
         } else {
             events.clear();
         }
-        reader.fates.pass(turn);
-        for event in events.into_iter().filter(|event| event.what.is_told(cast)) {
+        reader.deliveries.apply(turn);
+        for event in events.into_iter().filter(|event| event.what.is_visible(selected)) {
             if let (Some(node), false) =
                 (turn.act.node(), matches!(event.what, PageEventKind::Slots { .. }))
             {
-                moves.end_of(node);
+                moves.flush_node(node);
             }
-            surplus.without(event).into_iter().for_each(|event| moves.add(event));
+            surplus.filter(event).into_iter().for_each(|event| moves.add(event));
         }
     }
     let mut events = moves.events();
     losses::add(story, timeline.zero, &mut events);
-    silences::add(story, timeline.zero, cast, &mut events);
-    keys::add(story, timeline.zero, cast, &mut events);
+    unanswered_pings::add(story, timeline.zero, selected, &mut events);
+    keys::add(story, timeline.zero, selected, &mut events);
     events
 }
 
 struct StoryReader<'a> {
     story: &'a Story<'a>,
     timeline: &'a Timeline,
-    fates: Fates<'a>,
+    deliveries: DeliveryTracker<'a>,
 }
 
 impl StoryReader<'_> {
-    fn event(&self, number: usize, turn: &Turn) -> Option<PageEvent> {
+    fn event(&self, number: usize, turn: &StoryEvent) -> Option<PageEvent> {
         let what = self.read(number, turn)?;
-        let sent = self.fates.sent_late(turn, &what);
+        let sent = self.deliveries.sent_late(turn, &what);
         Some(PageEvent { at: turn.at.0, found: turn.is_found, sent, what })
     }
 
-    fn read(&self, number: usize, turn: &Turn) -> Option<PageEventKind> {
+    fn read(&self, number: usize, turn: &StoryEvent) -> Option<PageEventKind> {
         match turn.act {
             Act::Typed(ref text) => {
-                let changes = |plot: &Plot| matches!(plot, Plot::Typed(_));
+                let changes = |plot: &RowContent| matches!(plot, RowContent::Typed(_));
                 self.line(number, changes).map(|_| PageEventKind::Typed { text: text.clone() })
             }
             Act::Fault(ref fault) => self.fault(number, fault),
@@ -82,9 +82,9 @@ impl StoryReader<'_> {
     }
 
     /// Returns the text of the first timeline row that covers this event and matches the predicate.
-    fn line(&self, turn: usize, is_it: impl Fn(&Plot) -> bool) -> Option<&str> {
+    fn line(&self, turn: usize, predicate: impl Fn(&RowContent) -> bool) -> Option<&str> {
         let mut lines = self.timeline.lines.iter();
-        let line = lines.find(|line| line.told.contains(&turn) && is_it(&line.plot))?;
+        let line = lines.find(|line| line.told.contains(&turn) && predicate(&line.plot))?;
         Some(&line.text)
     }
 
@@ -108,10 +108,10 @@ impl StoryReader<'_> {
         })
     }
 
-    fn notice(&self, turn: &Turn, node: u32, notice: Notice) -> Option<PageEventKind> {
-        let who = |name: NodeIx| self.story.node(name).map(|node| node.0);
+    fn notice(&self, turn: &StoryEvent, node: u32, notice: Notice) -> Option<PageEventKind> {
+        let index_of = |name: NodeIx| self.story.node(name).map(|node| node.0);
         let all =
-            |group: GroupIx| self.story.named(group).iter().copied().filter_map(who).collect();
+            |group: GroupIx| self.story.named(group).iter().copied().filter_map(index_of).collect();
         Some(match notice {
             Notice::Pfail { about, why } => {
                 let silent = match why {
@@ -121,28 +121,28 @@ impl StoryReader<'_> {
                     }
                     Suspicion::Inherited => None,
                 };
-                let broken = self.fates.broken(turn, about);
-                PageEventKind::Suspect { node, about: who(about)?, silent, broken }
+                let broken = self.deliveries.blocked_direction(turn, about);
+                PageEventKind::Suspect { node, about: index_of(about)?, silent, broken }
             }
-            Notice::PfailCleared(about) => PageEventKind::Relieved { node, about: who(about)? },
+            Notice::PfailCleared(about) => PageEventKind::Relieved { node, about: index_of(about)? },
             Notice::Fail { about, by } => {
                 let (by, reporters, needed) = match by {
                     FailEvidence::Majority { reporters, needed } => (None, all(reporters), needed),
-                    FailEvidence::Message(by) => (who(by), Vec::new(), 0),
+                    FailEvidence::Message(by) => (index_of(by), Vec::new(), 0),
                     FailEvidence::Inherited => (None, Vec::new(), 0),
                 };
                 let missed = match by {
-                    None if needed > 0 => self.fates.missed(turn, MessageType::Fail),
+                    None if needed > 0 => self.deliveries.missed(turn, MessageType::Fail),
                     _ => Vec::new(),
                 };
-                PageEventKind::Fail { node, about: who(about)?, by, reporters, needed, missed }
+                PageEventKind::Fail { node, about: index_of(about)?, by, reporters, needed, missed }
             }
-            Notice::FailCleared(about) => PageEventKind::Cleared { node, about: who(about)? },
+            Notice::FailCleared(about) => PageEventKind::Cleared { node, about: index_of(about)? },
             Notice::Reported { about, by } => {
-                PageEventKind::Reported { node, about: who(about)?, by: who(by)? }
+                PageEventKind::Reported { node, about: index_of(about)?, by: index_of(by)? }
             }
             Notice::ReportOver { about, by } => {
-                PageEventKind::ReportOver { node, about: who(about)?, by: who(by)? }
+                PageEventKind::ReportOver { node, about: index_of(about)?, by: index_of(by)? }
             }
             Notice::State { ok, why } => {
                 let reaches = match why {
@@ -157,53 +157,53 @@ impl StoryReader<'_> {
             Notice::DataTooOld { age, allowed } => {
                 // Match the timeline, which measures the age from the replica's last contact with
                 // its master.
-                let patience = self.fates.view().node(NodeNo(node)).node_timeout();
-                let age = (!was_never_linked(age)).then_some((age + patience).0);
-                PageEventKind::TooOld { node, age, allowed: (allowed + patience).0 }
+                let node_timeout = self.deliveries.view().node(NodeNo(node)).node_timeout();
+                let age = (!was_never_linked(age)).then_some((age + node_timeout).0);
+                PageEventKind::TooOld { node, age, allowed: (allowed + node_timeout).0 }
             }
             Notice::Election { epoch, .. } => {
-                let missed = self.fates.missed(turn, MessageType::AuthRequest);
+                let missed = self.deliveries.missed(turn, MessageType::AuthRequest);
                 PageEventKind::Election { node, epoch: epoch.0, missed }
             }
             Notice::ElectionExpired { votes, needed, .. } => {
                 PageEventKind::Expired { node, votes, needed }
             }
             Notice::Vote { to, epoch } => {
-                let to = who(to)?;
-                let mut missed = self.fates.missed(turn, MessageType::AuthAck);
+                let to = index_of(to)?;
+                let mut missed = self.deliveries.missed(turn, MessageType::AuthAck);
                 missed.retain(|&node| node == to);
                 PageEventKind::Vote { node, to, epoch: epoch.0, missed }
             }
             Notice::VoteRefused { to, epoch, why } => {
-                PageEventKind::Denied { node, to: who(to)?, epoch: epoch.0, why: denial(why) }
+                PageEventKind::Denied { node, to: index_of(to)?, epoch: epoch.0, why: denial(why) }
             }
             Notice::VoteReceived { from, votes, needed, .. } => {
-                PageEventKind::Voted { node, by: who(from)?, votes, needed }
+                PageEventKind::Voted { node, by: index_of(from)?, votes, needed }
             }
             Notice::Promoted { over, epoch, by } => {
                 let voters = match by {
-                    Mandate::Votes { from, .. } => all(from),
-                    Mandate::Nobody => Vec::new(),
+                    PromotionBasis::Votes { from, .. } => all(from),
+                    PromotionBasis::Nobody => Vec::new(),
                 };
-                PageEventKind::Promoted { node, over: who(over)?, epoch: epoch.0, voters }
+                PageEventKind::Promoted { node, over: index_of(over)?, epoch: epoch.0, voters }
             }
-            Notice::Yields(to) => PageEventKind::Yields { node, to: who(to)? },
+            Notice::Yields(to) => PageEventKind::Yields { node, to: index_of(to)? },
             Notice::Migrated { from, to } => {
-                PageEventKind::Migrated { node, from: who(from)?, to: who(to)? }
+                PageEventKind::Migrated { node, from: index_of(from)?, to: index_of(to)? }
             }
             Notice::SlotMigration { from, to, slots, begins } => {
-                PageEventKind::MovesAtOnce { node, from: who(from)?, to: who(to)?, slots, begins }
+                PageEventKind::MovesAtOnce { node, from: index_of(from)?, to: index_of(to)?, slots, begins }
             }
-            Notice::Known(about) => PageEventKind::Known { node, about: who(about)? },
-            Notice::Forgotten(about) => PageEventKind::Forgotten { node, about: who(about)? },
+            Notice::Known(about) => PageEventKind::Known { node, about: index_of(about)? },
+            Notice::Forgotten(about) => PageEventKind::Forgotten { node, about: index_of(about)? },
             Notice::Role { of, role } => {
-                PageEventKind::Role { node, about: who(of)?, master: master(self.story, role) }
+                PageEventKind::Role { node, about: index_of(of)?, master: master(self.story, role) }
             }
             Notice::ConfigEpoch { of, epoch } => {
-                PageEventKind::Epoch { node, about: who(of)?, epoch: epoch.0 }
+                PageEventKind::Epoch { node, about: index_of(of)?, epoch: epoch.0 }
             }
             Notice::Slots { first, last, from, to } => {
-                let (from, to) = (from.and_then(who), to.and_then(who));
+                let (from, to) = (from.and_then(index_of), to.and_then(index_of));
                 PageEventKind::Slots { node, runs: vec![(first.number(), last.number())], from, to }
             }
             _ => return None,

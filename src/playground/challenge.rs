@@ -2,61 +2,61 @@
 
 use serde_json::{Value, json};
 
-use crate::challenge::{AttemptResult, Challenge, ChallengeLink, NoChallenge, steps};
-use crate::playground::Mistakes;
-use crate::playground::mistake::{self, PageMistake};
-use sim_runner::story::telling::duration;
+use crate::challenge::{AttemptResult, Challenge, ChallengeLink, ChallengeError, steps};
+use crate::playground::PageErrors;
+use crate::playground::error::{self, PageError};
+use sim_runner::story::narration::duration;
 
-impl From<NoChallenge> for PageMistake {
-    fn from(error: NoChallenge) -> PageMistake {
-        PageMistake::plain(error.to_string()).hint(error.hint())
+impl From<ChallengeError> for PageError {
+    fn from(error: ChallengeError) -> PageError {
+        PageError::plain(error.to_string()).hint(error.hint())
     }
 }
 
 /// Lists all challenges, each with a one-line description.
-pub(super) fn list() -> Result<Value, Mistakes> {
+pub(super) fn list() -> Result<Value, PageErrors> {
     let all = Challenge::all().map_err(|error| vec![error.into()])?;
-    let entry = |its: &Challenge| json!({ "name": its.name, "line": its.line() });
+    let entry = |challenge: &Challenge| json!({ "name": challenge.name, "line": challenge.line() });
     Ok(json!({ "challenges": all.iter().map(entry).collect::<Vec<_>>() }))
 }
 
 /// Returns the challenge for a link such as `1.lost-write.3`.
-pub(super) fn open(link: &str) -> Result<Value, Mistakes> {
+pub(super) fn open(link: &str) -> Result<Value, PageErrors> {
     let bad = |error: crate::challenge::BadLink| {
-        vec![PageMistake::plain(error.to_string()).hint(error.hint())]
+        vec![PageError::plain(error.to_string()).hint(error.hint())]
     };
     let link: ChallengeLink = link.parse().map_err(bad)?;
-    let its = Challenge::named(&link.challenge).map_err(|error| vec![error.into()])?;
-    let tools: Vec<String> = its.tools.iter().map(ToString::to_string).collect();
+    let challenge = Challenge::named(&link.challenge).map_err(|error| vec![error.into()])?;
+    let tools: Vec<String> = challenge.tools.iter().map(ToString::to_string).collect();
     Ok(json!({
-        "name": its.name,
-        "number": its.number,
-        "title": its.title,
-        "task": its.task,
+        "name": challenge.name,
+        "number": challenge.number,
+        "title": challenge.title,
+        "task": challenge.task,
         "tools": tools,
-        "time": duration(its.lasts),
-        "best": steps(its.best()),
+        "time": duration(challenge.lasts),
+        "best": steps(challenge.best()),
         "beat": link.steps.map(steps),
-        "text": its.ground,
+        "text": challenge.ground,
     }))
 }
 
 /// Judges a player's scenario. If it solves the challenge, the reply includes a link for sharing
 /// the result.
-pub(super) fn judge(name: &str, text: &str) -> Result<Value, Mistakes> {
-    let its = Challenge::named(name).map_err(|error| vec![error.into()])?;
-    let attempt = its.judge("scenario", text.as_bytes());
-    Ok(match attempt.map_err(|rejected| mistake::of(&rejected))? {
+pub(super) fn judge(name: &str, text: &str) -> Result<Value, PageErrors> {
+    let challenge = Challenge::named(name).map_err(|error| vec![error.into()])?;
+    let attempt = challenge.judge("scenario", text.as_bytes());
+    Ok(match attempt.map_err(|rejected| error::of(&rejected))? {
         AttemptResult::NotYet(why) => json!({ "done": false, "why": why }),
-        AttemptResult::Done(feat) => {
-            let link = ChallengeLink { challenge: its.name.clone(), steps: Some(feat.steps) };
+        AttemptResult::Done(solution) => {
+            let link = ChallengeLink { challenge: challenge.name.clone(), steps: Some(solution.steps) };
             let moment =
                 |(at, text): &(sim_store::time::Span, String)| json!([at.as_micros(), text]);
             json!({
                 "done": true,
-                "result": feat.sentence(its.best()),
-                "moments": feat.moments.iter().map(moment).collect::<Vec<_>>(),
-                "why": its.why,
+                "result": solution.sentence(challenge.best()),
+                "moments": solution.moments.iter().map(moment).collect::<Vec<_>>(),
+                "why": challenge.why,
                 "link": link.to_string(),
             })
         }

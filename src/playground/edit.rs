@@ -2,8 +2,8 @@
 
 use toml_edit::{Array, Decor, Document, DocumentMut, Item, Value};
 
-use crate::playground::Mistakes;
-use crate::playground::mistake::{self, PageMistake};
+use crate::playground::PageErrors;
+use crate::playground::error::{self, PageError};
 use sim_scenario::source::Source;
 use sim_scenario::units::{self, human};
 use sim_scenario::{load, parse};
@@ -14,7 +14,7 @@ const AFTERMATH: Span = Span::secs(60);
 
 /// Inserts a step `at` microseconds into the script, and extends the script if necessary. Any
 /// further lines of `step` are input to its redis-cli session.
-pub(super) fn act(text: &str, at: u64, step: &str, lasts: u64) -> Result<String, Mistakes> {
+pub(super) fn act(text: &str, at: u64, step: &str, lasts: u64) -> Result<String, PageErrors> {
     let mut document = read(text)?;
     // Round up to whole milliseconds so that the step runs after everything the user has already
     // seen.
@@ -37,14 +37,14 @@ pub(super) fn act(text: &str, at: u64, step: &str, lasts: u64) -> Result<String,
     // Reject the edit if it would make a valid scenario invalid.
     match load("scenario", changed.as_bytes(), &[]) {
         Err(rejected) if load("scenario", text.as_bytes(), &[]).is_ok() => {
-            Err(mistake::elsewhere(&rejected))
+            Err(error::without_locations(&rejected))
         }
         _ => Ok(changed),
     }
 }
 
 /// Extends the script by one minute.
-pub(super) fn go_on(text: &str) -> Result<String, Mistakes> {
+pub(super) fn extend_script(text: &str) -> Result<String, PageErrors> {
     let mut document = read(text)?;
     let steps = document["script"]["steps"].as_array_mut().ok_or_else(no_steps)?;
     wait_longer(steps, AFTERMATH);
@@ -91,7 +91,7 @@ fn wait_longer(steps: &mut Array, more: Span) {
 
 /// Sets a key such as `seed` or `config.cluster-node-timeout`. A missing table is inserted before
 /// `[script]`.
-pub(super) fn set(text: &str, key: &str, value: &str) -> Result<String, Mistakes> {
+pub(super) fn set(text: &str, key: &str, value: &str) -> Result<String, PageErrors> {
     let mut document = read(text)?;
     let value: Value = value.parse().unwrap_or_else(|_| Value::from(value));
     let (table, key) = key.rsplit_once('.').unwrap_or(("", key));
@@ -101,14 +101,14 @@ pub(super) fn set(text: &str, key: &str, value: &str) -> Result<String, Mistakes
         let new = format!("[{table}]\n{key} = {value}\n\n");
         return Ok([&text[..at], &new, &text[at..]].concat());
     }
-    let home: &mut Item =
+    let parent: &mut Item =
         if table.is_empty() { document.as_item_mut() } else { &mut document[table] };
-    match home.get_mut(key).and_then(Item::as_value_mut) {
+    match parent.get_mut(key).and_then(Item::as_value_mut) {
         Some(old) => {
             let decor = old.decor().clone();
             *old = decorated(value, decor);
         }
-        None => home[key] = Item::Value(value),
+        None => parent[key] = Item::Value(value),
     }
     Ok(document.to_string())
 }
@@ -119,16 +119,16 @@ fn decorated(mut value: Value, decor: Decor) -> Value {
 }
 
 /// Parses the scenario into an editable document, failing if it has syntax errors.
-fn read(text: &str) -> Result<DocumentMut, Mistakes> {
-    parse("scenario", text.as_bytes(), &[]).map_err(|rejected| mistake::of(&rejected))?;
+fn read(text: &str) -> Result<DocumentMut, PageErrors> {
+    parse("scenario", text.as_bytes(), &[]).map_err(|rejected| error::of(&rejected))?;
     let source = Source::new("scenario", text);
     source
         .file()
         .toml
         .parse()
-        .map_err(|error: toml_edit::TomlError| vec![PageMistake::plain(error.message())])
+        .map_err(|error: toml_edit::TomlError| vec![PageError::plain(error.message())])
 }
 
-fn no_steps() -> Mistakes {
-    vec![PageMistake::plain("the script has no `steps` array")]
+fn no_steps() -> PageErrors {
+    vec![PageError::plain("the script has no `steps` array")]
 }

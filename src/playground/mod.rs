@@ -6,21 +6,21 @@
 //!
 //! *Architecture invariant:* requests are stateless. A reply depends only on its request.
 
-mod beats;
+mod heartbeats;
 mod challenge;
 mod edit;
-mod mistake;
+mod error;
 mod run;
-mod whole;
+mod integer;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::page;
-use crate::playground::mistake::PageMistake;
-use crate::playground::whole::Whole;
-use crate::shipped::{GLOSSARY, Shipped};
-use sim_runner::lesson::{self, GoalResult, measured};
+use crate::playground::error::PageError;
+use crate::playground::integer::JsInteger;
+use crate::shipped::{GLOSSARY, BuiltIn};
+use sim_runner::lesson::{self, GoalResult, prepare_figure};
 use sim_runner::sweep::{Seeds, Sweep};
 use sim_scenario::load;
 use sim_scenario::plan::lesson::{Check, Lesson};
@@ -40,10 +40,10 @@ enum PageRequest {
     /// Runs a scenario and returns its events.
     Run { name: String, text: String },
     /// Returns the pings and pongs in the ten seconds starting at `from`.
-    Beats { text: String, from: Whole },
+    Beats { text: String, from: JsInteger },
     /// Adds a step to the scenario. `at` is the time of the step and `lasts` is the current length
     /// of the script, both in microseconds.
-    Act { text: String, at: Whole, step: String, lasts: Whole },
+    Act { text: String, at: JsInteger, step: String, lasts: JsInteger },
     /// Extends the final `wait` of the scenario.
     GoOn { text: String },
     /// Sets a scenario key, such as `config.cluster-node-timeout`.
@@ -60,7 +60,7 @@ enum PageRequest {
     Attempt { challenge: String, text: String },
     /// Updates one of a lesson's statistics with `runs` more seeds. `values` holds the results so
     /// far.
-    Figure { lesson: String, number: Whole, runs: Whole, values: Vec<Option<u64>> },
+    Figure { lesson: String, number: JsInteger, runs: JsInteger, values: Vec<Option<u64>> },
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]
@@ -73,36 +73,36 @@ enum LessonQuestion {
 }
 
 /// The errors returned for a failed request.
-type Mistakes = Vec<PageMistake>;
+type PageErrors = Vec<PageError>;
 
 /// Handles a JSON request and returns a JSON reply. On failure, the reply contains a `mistakes`
 /// array.
 #[must_use]
-pub fn answer(question: &[u8]) -> Vec<u8> {
-    let reply = serde_json::from_slice(question)
-        .map_err(|error| vec![PageMistake::plain(format!("invalid request: {error}"))])
+pub fn answer(request: &[u8]) -> Vec<u8> {
+    let reply = serde_json::from_slice(request)
+        .map_err(|error| vec![PageError::plain(format!("invalid request: {error}"))])
         .and_then(reply);
-    reply.unwrap_or_else(|mistakes| written(&json!({ "mistakes": mistakes })))
+    reply.unwrap_or_else(|mistakes| to_json(&json!({ "mistakes": mistakes })))
 }
 
-fn written(reply: &impl Serialize) -> Vec<u8> {
+fn to_json(reply: &impl Serialize) -> Vec<u8> {
     // Serialisation cannot fail because all map keys are strings.
     serde_json::to_vec(reply).unwrap_or_default()
 }
 
-fn reply(question: PageRequest) -> Result<Vec<u8>, Mistakes> {
-    Ok(match question {
-        PageRequest::Viewer => written(&json!({ "html": viewer() })),
-        PageRequest::Library => written(&library()),
-        PageRequest::Open { name } => written(&open(&name)?),
+fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
+    Ok(match request {
+        PageRequest::Viewer => to_json(&json!({ "html": viewer() })),
+        PageRequest::Library => to_json(&library()),
+        PageRequest::Open { name } => to_json(&open(&name)?),
         PageRequest::Run { name, text } => run::reply(&name, &text)?,
-        PageRequest::Beats { text, from } => written(&beats::beats(&text, from.0)?),
+        PageRequest::Beats { text, from } => to_json(&heartbeats::beats(&text, from.0)?),
         PageRequest::Act { text, at, step, lasts } => {
-            written(&json!({ "text": edit::act(&text, at.0, &step, lasts.0)? }))
+            to_json(&json!({ "text": edit::act(&text, at.0, &step, lasts.0)? }))
         }
-        PageRequest::GoOn { text } => written(&json!({ "text": edit::go_on(&text)? })),
+        PageRequest::GoOn { text } => to_json(&json!({ "text": edit::extend_script(&text)? })),
         PageRequest::Set { text, key, value } => {
-            written(&json!({ "text": edit::set(&text, &key, &value)? }))
+            to_json(&json!({ "text": edit::set(&text, &key, &value)? }))
         }
         PageRequest::Answer { lesson, question, answer } => {
             let (_, lesson) = lesson_named(&lesson)?;
@@ -110,17 +110,17 @@ fn reply(question: PageRequest) -> Result<Vec<u8>, Mistakes> {
                 (LessonQuestion::Predict, _) => &lesson.predict,
                 (LessonQuestion::Check, Some(Check::Question(question))) => question,
                 (LessonQuestion::Check, _) => {
-                    return Err(vec![PageMistake::plain("this lesson has no check question")]);
+                    return Err(vec![PageError::plain("this lesson has no check question")]);
                 }
             };
-            written(&json!({ "right": asked.is_right(&answer), "answer": asked.answer }))
+            to_json(&json!({ "right": asked.is_right(&answer), "answer": asked.answer }))
         }
-        PageRequest::Judge { lesson, text } => written(&judge(&lesson, &text)?),
-        PageRequest::Challenges => written(&challenge::list()?),
-        PageRequest::Challenge { link } => written(&challenge::open(&link)?),
-        PageRequest::Attempt { challenge, text } => written(&challenge::judge(&challenge, &text)?),
+        PageRequest::Judge { lesson, text } => to_json(&judge(&lesson, &text)?),
+        PageRequest::Challenges => to_json(&challenge::list()?),
+        PageRequest::Challenge { link } => to_json(&challenge::open(&link)?),
+        PageRequest::Attempt { challenge, text } => to_json(&challenge::judge(&challenge, &text)?),
         PageRequest::Figure { lesson, number, runs, values } => {
-            written(&figure(&lesson, number.0, runs.0, values)?)
+            to_json(&figure(&lesson, number.0, runs.0, values)?)
         }
     })
 }
@@ -134,38 +134,38 @@ fn viewer() -> String {
 }
 
 fn library() -> serde_json::Value {
-    let entry = |shipped: Shipped| json!({ "name": shipped.name(), "title": shipped.title() });
+    let entry = |shipped: BuiltIn| json!({ "name": shipped.name(), "title": shipped.title() });
     let words: toml::Table = GLOSSARY.parse().unwrap_or_default();
     let versions =
         Version::ALL.map(|(name, version)| json!({ "name": name, "title": version.title() }));
     json!({
-        "scenarios": Shipped::all().map(entry).collect::<Vec<_>>(),
-        "lessons": Shipped::lessons().map(entry).collect::<Vec<_>>(),
+        "scenarios": BuiltIn::all().map(entry).collect::<Vec<_>>(),
+        "lessons": BuiltIn::lessons().map(entry).collect::<Vec<_>>(),
         "words": words,
         "versions": versions,
     })
 }
 
-fn shipped(name: &str) -> Result<Shipped, Mistakes> {
-    Shipped::named(name)
-        .ok_or_else(|| vec![PageMistake::plain(format!("unknown scenario `{name}`"))])
+fn shipped(name: &str) -> Result<BuiltIn, PageErrors> {
+    BuiltIn::named(name)
+        .ok_or_else(|| vec![PageError::plain(format!("unknown scenario `{name}`"))])
 }
 
-fn lesson_named(name: &str) -> Result<(&'static [u8], Lesson), Mistakes> {
+fn lesson_named(name: &str) -> Result<(&'static [u8], Lesson), PageErrors> {
     let text = shipped(name)?.text();
-    let lesson = load(name, text, &[]).map_err(|rejected| mistake::of(&rejected))?.lesson;
+    let lesson = load(name, text, &[]).map_err(|rejected| error::of(&rejected))?.lesson;
     let lesson =
-        lesson.ok_or_else(|| vec![PageMistake::plain(format!("`{name}` is not a lesson"))])?;
+        lesson.ok_or_else(|| vec![PageError::plain(format!("`{name}` is not a lesson"))])?;
     Ok((text, lesson))
 }
 
-fn open(name: &str) -> Result<serde_json::Value, Mistakes> {
+fn open(name: &str) -> Result<serde_json::Value, PageErrors> {
     let text = shipped(name)?.text();
     let Ok((_, lesson)) = lesson_named(name) else {
         return Ok(json!({ "text": String::from_utf8_lossy(text) }));
     };
-    let ground = lesson::ground(name, text).map_err(|rejected| mistake::of(&rejected))?;
-    let shown = lesson::demonstration(name, text).map_err(|rejected| mistake::of(&rejected))?;
+    let initial = lesson::starting_scenario(name, text).map_err(|rejected| error::of(&rejected))?;
+    let shown = lesson::demonstration(name, text).map_err(|rejected| error::of(&rejected))?;
     let check = lesson.check.as_ref().map(|check| match check {
         Check::Question(question) => {
             json!({ "text": question.text, "choices": question.choices, "typed": true })
@@ -173,7 +173,7 @@ fn open(name: &str) -> Result<serde_json::Value, Mistakes> {
         Check::Goal(goal) => json!({ "text": goal.text, "typed": false }),
     });
     Ok(json!({
-        "text": ground,
+        "text": initial,
         "shown": shown,
         "lesson": {
             "begin": lesson.begin,
@@ -188,13 +188,13 @@ fn open(name: &str) -> Result<serde_json::Value, Mistakes> {
     }))
 }
 
-fn judge(name: &str, text: &str) -> Result<serde_json::Value, Mistakes> {
+fn judge(name: &str, text: &str) -> Result<serde_json::Value, PageErrors> {
     let (_, lesson) = lesson_named(name)?;
     let Some(Check::Goal(goal)) = &lesson.check else {
-        return Err(vec![PageMistake::plain("this lesson has no goal")]);
+        return Err(vec![PageError::plain("this lesson has no goal")]);
     };
     let verdict = lesson::judge(goal, "scenario", text.as_bytes());
-    Ok(match verdict.map_err(|rejected| mistake::of(&rejected))? {
+    Ok(match verdict.map_err(|rejected| error::of(&rejected))? {
         GoalResult::Reached => json!({ "reached": true }),
         GoalResult::NotYet(why) => json!({ "reached": false, "why": why }),
         GoalResult::NotThisWay(step) => {
@@ -208,18 +208,18 @@ fn figure(
     number: u64,
     runs: u64,
     mut values: Vec<Option<u64>>,
-) -> Result<serde_json::Value, Mistakes> {
+) -> Result<serde_json::Value, PageErrors> {
     let (text, lesson) = lesson_named(name)?;
     let figure = usize::try_from(number).ok().and_then(|number| lesson.figures.get(number));
     let figure =
-        figure.ok_or_else(|| vec![PageMistake::plain(format!("this lesson has no figure {number}"))])?;
-    let measured = measured(figure, name, text)
-        .map_err(|error| vec![PageMistake::plain(error.to_string())])?;
+        figure.ok_or_else(|| vec![PageError::plain(format!("this lesson has no figure {number}"))])?;
+    let prepared = prepare_figure(figure, name, text)
+        .map_err(|error| vec![PageError::plain(error.to_string())])?;
     let first = values.len() as u64;
     let seeds = Seeds::up_to(Seed(first + runs));
-    let sweep = Sweep { plan: &measured.plan, measures: &measured.measures, seeds };
-    values.extend((first..first + runs).map(|seed| measured.value(&sweep.run_one(Seed(seed)))));
-    Ok(json!({ "says": measured.sentence(&values), "values": values }))
+    let sweep = Sweep { plan: &prepared.plan, measures: &prepared.measures, seeds };
+    values.extend((first..first + runs).map(|seed| prepared.value(&sweep.run_one(Seed(seed)))));
+    Ok(json!({ "says": prepared.sentence(&values), "values": values }))
 }
 
 #[cfg(test)]

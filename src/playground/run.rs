@@ -5,10 +5,10 @@ use std::ops::ControlFlow;
 
 use serde::Serialize;
 
-use crate::page::{Data, NODES_MAX, Played};
-use crate::playground::mistake::{self, PageMistake};
-use crate::playground::{Mistakes, written};
-use sim_runner::runner::record::{Job, Record, Sink, What};
+use crate::page::{Data, NODES_MAX, RecordedRun};
+use crate::playground::error::{self, PageError};
+use crate::playground::{PageErrors, to_json};
+use sim_runner::runner::record::{Job, Record, Sink, RecordEvent};
 use sim_scenario::load;
 use sim_scenario::plan::Plan;
 use sim_store::rules::Version;
@@ -22,7 +22,7 @@ struct RunReply<'a> {
     ended: u64,
     ending: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    failure: Option<PageMistake>,
+    failure: Option<PageError>,
     commands: Vec<ToolRun>,
     settings: SliderValues,
 }
@@ -102,22 +102,22 @@ impl Sink for Terminals {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         let at = record.at.0;
         match &record.what {
-            What::Command(line) => {
+            RecordEvent::Command(line) => {
                 let place = self.begin(at, line);
                 match line.starts_with("in background") {
                     true => self.background = Some(place),
                     false => self.foreground = Some(place),
                 }
             }
-            What::Step(line, _) if line.starts_with("redis-cli") || line.starts_with("abort") => {
+            RecordEvent::Step(line, _) if line.starts_with("redis-cli") || line.starts_with("abort") => {
                 let place = self.begin(at, line);
                 self.beside.push(place);
             }
-            What::Typed(line) => {
+            RecordEvent::Typed(line) => {
                 self.print(self.last.unwrap_or(Job::Foreground), &format!("{line}\n"));
             }
-            What::Output(job, _, text) => self.print(*job, text),
-            What::Exited(job, _) => {
+            RecordEvent::Output(job, _, text) => self.print(*job, text),
+            RecordEvent::Exited(job, _) => {
                 self.of(*job).into_iter().for_each(|command| command.until = Some(at));
             }
             _ => {}
@@ -127,18 +127,18 @@ impl Sink for Terminals {
 }
 
 /// Runs a scenario and returns the serialised reply.
-pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, Mistakes> {
-    let plan = load(name, text.as_bytes(), &[]).map_err(|rejected| mistake::of(&rejected))?;
+pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, PageErrors> {
+    let plan = load(name, text.as_bytes(), &[]).map_err(|rejected| error::of(&rejected))?;
     if plan.nodes.len() > NODES_MAX {
         let message =
             format!("too many nodes for the playground: {} (the limit is {NODES_MAX})", plan.nodes.len());
         let hint = "save the scenario and use `sim run`, which supports up to 10,000 nodes";
-        return Err(vec![PageMistake::plain(message).hint(hint)]);
+        return Err(vec![PageError::plain(message).hint(hint)]);
     }
     let mut terminals = Terminals::default();
-    let played = Played::of(&plan, &mut terminals);
+    let played = RecordedRun::of(&plan, &mut terminals);
     let story = &played.story;
-    Ok(written(&RunReply {
+    Ok(to_json(&RunReply {
         page: Data::of(&played.shown(name, &[])),
         began: story.began.0,
         ended: story.ended.0,
@@ -147,7 +147,7 @@ pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, Mistakes> {
             .summary
             .failure
             .as_ref()
-            .map(|failure| PageMistake::at(&plan.source, failure)),
+            .map(|failure| PageError::at(&plan.source, failure)),
         commands: terminals.commands,
         settings: SliderValues::of(&plan),
     }))

@@ -7,8 +7,8 @@ use super::*;
 const TEXT: &str = "# Mine\n[config]\ncluster-node-timeout = 2000 # as at home\n[cluster]\nmasters = 3\nreplicas-per-master = 1\n\
     formed = true\n\n[script]\nsteps = [\n  \"wait 1m\", # look on\n]\n";
 
-fn ask(question: &Value) -> Value {
-    serde_json::from_slice(&answer(question.to_string().as_bytes())).unwrap()
+fn ask(request: &Value) -> Value {
+    serde_json::from_slice(&answer(request.to_string().as_bytes())).unwrap()
 }
 
 fn text(reply: &Value) -> String {
@@ -20,7 +20,7 @@ fn act(text: &str, at: u64, step: &str, lasts: u64) -> Value {
 }
 
 #[test]
-fn what_is_done_becomes_a_line_in_its_place() {
+fn action_is_inserted_in_time_order() {
     let later = text(&act(TEXT, 9_000_000, "kill 7000", 60_000_000));
     let both = text(&act(&later, 2_500_001, "redis-cli -p 7001 get \"b\"", 69_000_000));
     let steps = "steps = [\n  'after 2.501s redis-cli -p 7001 get \"b\"',\n  \"after 9s kill 7000\",\n  \"wait 69s\", # look on\n]\n";
@@ -28,14 +28,14 @@ fn what_is_done_becomes_a_line_in_its_place() {
 }
 
 #[test]
-fn what_cannot_be_done_is_said_and_changes_nothing() {
+fn invalid_action_is_rejected() {
     let mistakes = &act(TEXT, 0, "kill 7009", 60_000_000)["mistakes"];
     assert!(mistakes[0]["message"].as_str().unwrap().contains("7009"), "{mistakes}");
     assert_eq!(mistakes[0].get("line"), None);
 }
 
 #[test]
-fn a_setting_is_changed_where_it_stands_or_added() {
+fn setting_is_updated_in_place_or_added() {
     let set = |text: &str, key: &str, value: &str| {
         ask(&json!({ "ask": "set", "text": text, "key": key, "value": value }))["text"]
             .as_str()
@@ -51,7 +51,7 @@ fn a_setting_is_changed_where_it_stands_or_added() {
 }
 
 #[test]
-fn a_run_has_its_page_and_what_terminals_have_printed() {
+fn run_returns_page_data_and_terminal_output() {
     let killed = text(&act(TEXT, 1_000_000, "kill 7000", 60_000_000));
     let asked = text(&act(&killed, 9_000_000, "redis-cli -p 7001 cluster info", 61_000_000));
     let reply = ask(&json!({ "ask": "run", "name": "mine", "text": asked }));
@@ -70,7 +70,7 @@ fn a_run_has_its_page_and_what_terminals_have_printed() {
 }
 
 #[test]
-fn two_terminals_can_be_at_work_at_once() {
+fn two_commands_can_run_concurrently() {
     let sleep = text(&act(TEXT, 1_000_000, "redis-cli -p 7000 debug sleep 1", 60_000_000));
     let ping = text(&act(&sleep, 1_500_000, "redis-cli -p 7001 ping", 61_000_000));
     let reply = ask(&json!({ "ask": "run", "name": "mine", "text": ping }));
@@ -80,7 +80,7 @@ fn two_terminals_can_be_at_work_at_once() {
 }
 
 #[test]
-fn nodes_beat_with_the_pings_that_they_read() {
+fn heartbeats_list_delivered_pings() {
     let killed = text(&act(TEXT, 1_000_000, "kill 7000", 60_000_000));
     let reply = ask(&json!({ "ask": "beats", "text": killed, "from": 1_100_000 }));
     let beats = reply["beats"].as_array().unwrap();
@@ -91,7 +91,7 @@ fn nodes_beat_with_the_pings_that_they_read() {
 }
 
 #[test]
-fn a_beat_says_from_which_node_it_came_and_has_an_answer_unless_that_is_dead() {
+fn every_delivered_ping_has_a_pong() {
     let killed = text(&act(TEXT, 1_000_000, "kill 7000", 60_000_000));
     let reply = ask(&json!({ "ask": "beats", "text": killed, "from": 1_100_000 }));
     let all =
@@ -110,7 +110,7 @@ fn a_beat_says_from_which_node_it_came_and_has_an_answer_unless_that_is_dead() {
 }
 
 #[test]
-fn a_page_says_what_each_node_has_under_the_keys_that_were_named() {
+fn page_tracks_key_values_per_node() {
     let set = text(&act(TEXT, 1_000_000, "redis-cli -p 7000 set b hello", 60_000_000));
     let killed = text(&act(&set, 2_000_000, "kill 7001", 61_000_000));
     let changed = text(&act(&killed, 4_000_000, "redis-cli -p 7000 set b new", 62_000_000));
@@ -130,7 +130,7 @@ fn a_page_says_what_each_node_has_under_the_keys_that_were_named() {
 }
 
 #[test]
-fn several_commands_go_through_one_connection() {
+fn multiple_commands_share_one_connection() {
     let session = "redis-cli -p 7000\n> set b new\n> wait 1 1000";
     let typed = text(&act(TEXT, 1_000_000, session, 60_000_000));
     let later = text(&act(&typed, 2_000_000, "redis-cli -p 7001 ping", 61_000_000));
@@ -144,7 +144,7 @@ fn several_commands_go_through_one_connection() {
 }
 
 #[test]
-fn mistakes_are_where_a_browser_counts_them() {
+fn error_ranges_use_utf16_offsets() {
     let text = TEXT.replace("# Mine", "# 😀 mine").replace("masters = 3", "mastres = 3");
     let reply = ask(&json!({ "ask": "run", "name": "mine", "text": text }));
     let mistake = &reply["mistakes"][0];
@@ -155,7 +155,7 @@ fn mistakes_are_where_a_browser_counts_them() {
 }
 
 #[test]
-fn a_cluster_that_is_too_large_is_refused_at_once() {
+fn oversized_cluster_is_rejected() {
     let text = TEXT.replace("masters = 3", "masters = 2500");
     let reply = ask(&json!({ "ask": "run", "name": "mine", "text": text }));
     assert_eq!(
@@ -165,7 +165,7 @@ fn a_cluster_that_is_too_large_is_refused_at_once() {
 }
 
 #[test]
-fn everything_that_comes_along_can_be_opened() {
+fn all_built_in_scenarios_open() {
     let library = ask(&json!({ "ask": "library" }));
     for scenario in library["scenarios"].as_array().unwrap() {
         text(&ask(&json!({ "ask": "open", "name": scenario["name"] })));
@@ -176,7 +176,7 @@ fn everything_that_comes_along_can_be_opened() {
 }
 
 #[test]
-fn a_time_with_a_fraction_is_a_whole_number_of_microseconds() {
+fn fractional_times_are_rounded() {
     let at = |at: Value| {
         ask(&json!({ "ask": "act", "text": TEXT, "at": at, "step": "kill 7000", "lasts": 60e6 }))
     };
@@ -197,14 +197,14 @@ fn a_time_with_a_fraction_is_a_whole_number_of_microseconds() {
     ];
     for (wrong, found) in refused {
         let reply = at(wrong);
-        let said = reply["mistakes"][0]["message"].as_str().unwrap();
+        let message = reply["mistakes"][0]["message"].as_str().unwrap();
         let needed = format!("expected a number from 0 to 9007199254740991, found {found}");
-        assert!(said.contains(&needed), "{said}");
+        assert!(message.contains(&needed), "{message}");
     }
 }
 
 #[test]
-fn the_seed_is_exact_where_javascript_would_change_it() {
+fn seed_above_2_pow_53_is_exact() {
     let text = format!("seed = 9007199254740993\n{TEXT}");
     let reply = ask(&json!({ "ask": "run", "name": "mine", "text": text }));
     assert_eq!(reply["settings"]["seed"], "9007199254740993");
@@ -212,7 +212,7 @@ fn the_seed_is_exact_where_javascript_would_change_it() {
 }
 
 #[test]
-fn nonsense_is_answered() {
+fn malformed_requests_return_errors() {
     for question in
         ["", "{", "{}", "[1]", r#"{"ask":"everything"}"#, r#"{"ask":"open","name":"none"}"#]
     {

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use redis_cluster_sim::scenario::{self, shipped::Shipped};
+use redis_cluster_sim::scenario::{self, shipped::BuiltIn};
 use redis_cluster_sim::verify::impossible;
 
 use crate::common;
@@ -20,7 +20,7 @@ fn refusals(text: &str) -> Vec<(usize, String)> {
     let plan = plan.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let refusals = impossible(&plan).into_iter().filter_map(|refusal| {
         let subject = refusal.message.strip_suffix(" is not allowed on real servers")?;
-        Some((plan.source.place(refusal.span.start).line, subject.to_owned()))
+        Some((plan.source.location(refusal.span.start).line, subject.to_owned()))
     });
     refusals.collect()
 }
@@ -148,7 +148,7 @@ fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
 #[test]
 fn the_allow_list_refuses_no_shipped_scenario() {
     let shipped =
-        Shipped::all().chain(Shipped::lessons()).map(|it| (it.name(), it.text().to_vec()));
+        BuiltIn::all().chain(BuiltIn::lessons()).map(|it| (it.name(), it.text().to_vec()));
     let compared = files(&common::path("tests/data/verify"), "toml").into_iter();
     let compared = compared.map(|path| (path.display().to_string(), fs::read(path).unwrap()));
     let mut refused = Vec::new();

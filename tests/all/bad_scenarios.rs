@@ -6,7 +6,7 @@ use std::path::Path;
 use redis_cluster_sim::scenario;
 
 #[test]
-fn what_is_wrong_with_a_scenario_is_pointed_at() {
+fn invalid_scenarios_match_their_snapshots() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/bad");
     let mut paths: Vec<_> =
         fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().path()).collect();
@@ -29,14 +29,14 @@ fn what_is_wrong_with_a_scenario_is_pointed_at() {
 }
 
 #[test]
-fn an_override_is_pointed_at_in_its_own_words() {
+fn invalid_overrides_match_their_snapshot() {
     let text = "[cluster]\nmasters = 3\n[script]\nsteps = [\"start all\"]\n";
-    let said = |pair: &str| {
+    let diagnostic = |pair: &str| {
         let rejected = scenario::load("a.toml", text.as_bytes(), &[pair.to_owned()]).unwrap_err();
         anstream::adapter::strip_str(&rejected.render()).to_string()
     };
     let all: Vec<String> =
-        ["network.latency=soon", "masters", "cluster.masters=0", "sed=1", "a b=3"].map(said).into();
+        ["network.latency=soon", "masters", "cluster.masters=0", "sed=1", "a b=3"].map(diagnostic).into();
     let mut settings = insta::Settings::clone_current();
     settings.set_snapshot_path("../../snapshots/bad");
     settings.set_prepend_module_to_snapshot(false);

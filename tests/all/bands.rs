@@ -66,48 +66,48 @@ fn ms(span: Option<Span>) -> u64 {
 ///
 /// The median may differ by 7% and the 90th percentile by 10%, or by more if sampling error
 /// explains the difference. The real extremes must lie within the simulated range.
-pub(crate) fn misfits(ours: &Distribution, real: Real) -> Vec<String> {
-    let mut misfits = Vec::new();
+pub(crate) fn mismatches(simulated: &Distribution, real: Real) -> Vec<String> {
+    let mut mismatches = Vec::new();
     let quantiles = [("median", 50, real.median, 7), ("p90", 90, real.p90, 10)];
-    for (name, per_cent, theirs, band) in quantiles {
-        let mine = ms(ours.percentile(per_cent));
-        let off = mine.abs_diff(theirs);
-        let in_band = off * 100 <= theirs * band;
-        if !in_band && off <= EXEC_MS {
-            println!("  {name}: {mine}, real {theirs}: out of tolerance, but within process startup time");
+    for (name, percent, real_ms, tolerance) in quantiles {
+        let simulated_ms = ms(simulated.percentile(percent));
+        let difference = simulated_ms.abs_diff(real_ms);
+        let in_band = difference * 100 <= real_ms * tolerance;
+        if !in_band && difference <= EXEC_MS {
+            println!("  {name}: {simulated_ms}, real {real_ms}: out of tolerance, but within process startup time");
         }
-        let near = in_band || off <= EXEC_MS;
-        let by_chance = real.runs.is_some_and(|runs| is_chance(ours, per_cent, theirs, runs));
+        let near = in_band || difference <= EXEC_MS;
+        let by_chance = real.runs.is_some_and(|runs| is_within_sampling_error(simulated, percent, real_ms, runs));
         if !near && by_chance {
-            println!("  {name}: {mine}, real {theirs}: out of tolerance, but within sampling error");
+            println!("  {name}: {simulated_ms}, real {real_ms}: out of tolerance, but within sampling error");
         }
         if !near && !by_chance {
-            misfits.push(format!("{name}: {mine}, real {theirs}"));
+            mismatches.push(format!("{name}: {simulated_ms}, real {real_ms}"));
         }
     }
-    let (min, max) = (ms(ours.min()), ms(ours.max()));
+    let (min, max) = (ms(simulated.min()), ms(simulated.max()));
     if real.min + SLACK_MS < min || real.max > max + SLACK_MS {
-        misfits.push(format!("{min} to {max}, real {} to {}", real.min, real.max));
+        mismatches.push(format!("{min} to {max}, real {} to {}", real.min, real.max));
     }
-    misfits
+    mismatches
 }
 
 /// Formats a one-line comparison of simulated and real timings.
-pub(crate) fn describe(name: &str, ours: &Distribution, real: Real) -> String {
-    let mine = [0, 50, 90, 100].map(|per_cent| ms(ours.percentile(per_cent)));
-    let theirs = [real.min, real.median, real.p90, real.max];
+pub(crate) fn describe(name: &str, simulated: &Distribution, real: Real) -> String {
+    let simulated_ms = [0, 50, 90, 100].map(|per_cent| ms(simulated.percentile(per_cent)));
+    let real_ms = [real.min, real.median, real.p90, real.max];
     let runs = real.runs.map_or_else(String::new, |runs| format!(" in {runs} runs"));
-    format!("{name}: {mine:?} in {}, real {theirs:?}{runs}", ours.count())
+    format!("{name}: {simulated_ms:?} in {}, real {real_ms:?}{runs}", simulated.count())
 }
 
 /// Returns true if sampling error can explain the real percentile: a sample of `runs` simulated
 /// values would be at least this far off with a probability above 0.1% (two-sided).
-pub(crate) fn is_chance(ours: &Distribution, per_cent: usize, theirs: u64, runs: u32) -> bool {
-    let rank = (runs as usize - 1) * per_cent / 100;
-    let values = ours.values();
+pub(crate) fn is_within_sampling_error(simulated: &Distribution, percent: usize, real_ms: u64, runs: u32) -> bool {
+    let rank = (runs as usize - 1) * percent / 100;
+    let values = simulated.values();
     let share = |count: usize| count as f64 / values.len() as f64;
-    let below = share(values.iter().filter(|value| value.as_millis() < theirs).count());
-    let not_above = share(values.iter().filter(|value| value.as_millis() <= theirs).count());
+    let below = share(values.iter().filter(|value| value.as_millis() < real_ms).count());
+    let not_above = share(values.iter().filter(|value| value.as_millis() <= real_ms).count());
     // The percentile is at most `theirs` if more than `rank` samples are at most `theirs`.
     let low = at_least(rank + 1, runs, not_above);
     let high = 1.0 - at_least(rank + 1, runs, below);
@@ -130,7 +130,7 @@ fn at_least(wanted: usize, tries: u32, chance: f64) -> f64 {
 
 /// Returns the asymptotic p-value of a two-sample Kolmogorov-Smirnov test. Values that differ by at
 /// most `slack` are treated as equal.
-pub(crate) fn chance_of_same(one: &[u64], other: &[u64], slack: u64) -> f64 {
+pub(crate) fn ks_p_value(one: &[u64], other: &[u64], slack: u64) -> f64 {
     let share = |values: &[u64], limit: u64| {
         values.iter().filter(|&&value| value <= limit).count() as f64 / values.len() as f64
     };

@@ -84,7 +84,7 @@ fn a_result_that_contains_itself_twice_is_an_endless_script() {
 }
 
 #[test]
-fn a_script_pays_for_the_data_that_its_commands_process() {
+fn script_budget_counts_data_processed_by_commands() {
     // The instruction count of this loop alone stays within the work budget.
     let copy = r#"in background: redis-cli -p 7000 eval "for i = 1, 100000 do redis.call('copy', KEYS[1], '{b}2', 'replace') end" 1 {b}"#;
     let steps = [
@@ -214,16 +214,16 @@ fn a_served_cluster_refuses_the_command_and_survives() {
     let mut client = Client::connect(served.port);
     let refused =
         Reply::Error(format!("OOM {EXCEEDED} 8mb; raise `memory-budget` in the scenario"));
-    assert_eq!(client.says(&["SETBIT", "{b}", "4294967295", "1"]), refused);
-    assert_eq!(client.says(&["EXISTS", "{b}"]), Reply::Int(0));
+    assert_eq!(client.call(&["SETBIT", "{b}", "4294967295", "1"]), refused);
+    assert_eq!(client.call(&["EXISTS", "{b}"]), Reply::Int(0));
     let push = "while true do redis.pcall('rpush', KEYS[1], ('x'):rep(100000)) end";
-    assert_eq!(client.says(&["EVAL", push, "1", "{b}"]), refused);
-    assert_eq!(client.says(&["PING"]), Reply::Status("PONG".to_owned()));
-    assert_eq!(client.says(&["DEL", "{b}"]), Reply::Int(1));
+    assert_eq!(client.call(&["EVAL", push, "1", "{b}"]), refused);
+    assert_eq!(client.call(&["PING"]), Reply::Status("PONG".to_owned()));
+    assert_eq!(client.call(&["DEL", "{b}"]), Reply::Int(1));
 
     let value = "x".repeat(1 << 20);
-    assert_eq!(client.says(&["MULTI"]), Reply::ok());
-    assert!((0..9).any(|_| client.says(&["SET", "{b}", &value]) == refused));
-    assert!(client.says(&["EXEC"]).error().is_some_and(|error| error.starts_with("EXECABORT")));
-    assert_eq!(client.says(&["SET", "{b}", &value]), Reply::ok());
+    assert_eq!(client.call(&["MULTI"]), Reply::ok());
+    assert!((0..9).any(|_| client.call(&["SET", "{b}", &value]) == refused));
+    assert!(client.call(&["EXEC"]).error().is_some_and(|error| error.starts_with("EXECABORT")));
+    assert_eq!(client.call(&["SET", "{b}", &value]), Reply::ok());
 }

@@ -8,21 +8,21 @@ use std::rc::Rc;
 use redis_cluster_sim::admin::tools::Invocation;
 use redis_cluster_sim::id::{Ids, NodeIx};
 use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::node::effect::notice::{Coverage, FailEvidence, Mandate, Notice, Suspicion};
+use redis_cluster_sim::node::effect::notice::{Coverage, FailEvidence, PromotionBasis, Notice, Suspicion};
 use redis_cluster_sim::node::log::Level;
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::stage::Stage;
 use redis_cluster_sim::time::{EventId, Millis, Span};
 use redis_cluster_sim::workload::{ClientGroups, Pace, Settings, Workload};
 use redis_cluster_sim::world::{
-    Formation, NodeNo, NodeSetup, Observer, Record, Setup, Site, Wants, What,
+    Formation, NodeNo, NodeSetup, Observer, Record, Setup, Site, Wants, RecordPayload,
 };
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// The parts of a record that these tests inspect.
 #[derive(Debug, Clone, PartialEq)]
-enum Kept {
+enum RecordSummary {
     Notice(NodeNo, Notice),
     Delivered { from: NodeNo, to: NodeNo },
     Client(&'static str),
@@ -32,7 +32,7 @@ enum Kept {
 /// Records grouped by event, together with the cause of each event.
 #[derive(Default)]
 struct Records {
-    events: BTreeMap<EventId, (EventId, Vec<Kept>)>,
+    events: BTreeMap<EventId, (EventId, Vec<RecordSummary>)>,
     groups: BTreeMap<u32, Vec<NodeIx>>,
 }
 
@@ -43,23 +43,23 @@ impl Observer for Records {
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
         let kept = match record.what {
-            What::Notice { node, notice } => {
+            RecordPayload::Notice { node, notice } => {
                 if let Notice::Fail {
                     by: FailEvidence::Majority { reporters: group, .. }, ..
                 }
-                | Notice::Promoted { by: Mandate::Votes { from: group, .. }, .. } = notice
+                | Notice::Promoted { by: PromotionBasis::Votes { from: group, .. }, .. } = notice
                 {
                     self.groups.insert(group.0, ids.group(group).to_vec());
                 }
-                Kept::Notice(node, notice)
+                RecordSummary::Notice(node, notice)
             }
-            What::Delivered { from: Some(Site::Node(from)), to, .. } => {
-                Kept::Delivered { from, to }
+            RecordPayload::Delivered { from: Some(Site::Node(from)), to, .. } => {
+                RecordSummary::Delivered { from, to }
             }
-            What::ClientDials { .. } => Kept::Client("dials"),
-            What::ClientSends { .. } => Kept::Client("sends"),
-            What::ClientHears { .. } => Kept::Client("hears"),
-            _ => Kept::Other,
+            RecordPayload::ClientDials { .. } => RecordSummary::Client("dials"),
+            RecordPayload::ClientSends { .. } => RecordSummary::Client("sends"),
+            RecordPayload::ClientHears { .. } => RecordSummary::Client("hears"),
+            _ => RecordSummary::Other,
         };
         let event = self.events.entry(record.event).or_insert((record.cause, Vec::new()));
         event.1.push(kept);
@@ -68,10 +68,10 @@ impl Observer for Records {
 
 impl Records {
     /// Returns the first notice from node `of` that matches the predicate, and its event.
-    fn first(&self, of: NodeNo, fits: impl Fn(Notice) -> bool) -> Option<(EventId, Notice)> {
+    fn first(&self, of: NodeNo, predicate: impl Fn(Notice) -> bool) -> Option<(EventId, Notice)> {
         self.events.iter().find_map(|(&event, (_, kept))| {
             kept.iter().find_map(|kept| match *kept {
-                Kept::Notice(node, notice) if node == of && fits(notice) => Some((event, notice)),
+                RecordSummary::Notice(node, notice) if node == of && predicate(notice) => Some((event, notice)),
                 _ => None,
             })
         })
@@ -79,7 +79,7 @@ impl Records {
 
     /// Returns true if `event` is `to` or was transitively caused by it. The chain can have several
     /// steps, because a node may save its config before it broadcasts a decision.
-    fn leads_back(&self, mut event: EventId, to: EventId) -> bool {
+    fn descends_from(&self, mut event: EventId, to: EventId) -> bool {
         while event > to {
             event = self.events[&event].0;
         }
@@ -87,23 +87,23 @@ impl Records {
     }
 
     /// Returns the number of client actions, and how many of them were not triggered by a reply.
-    fn acts(&self) -> (usize, usize) {
-        let heard = |cause| {
+    fn client_actions(&self) -> (usize, usize) {
+        let is_reply = |cause| {
             let (_, kept) = &self.events[cause];
-            kept.contains(&Kept::Client("hears"))
+            kept.contains(&RecordSummary::Client("hears"))
         };
-        let acts = self.events.values().filter(|(_, kept)| {
-            kept.iter().any(|kept| matches!(kept, Kept::Client("dials" | "sends")))
+        let actions = self.events.values().filter(|(_, kept)| {
+            kept.iter().any(|kept| matches!(kept, RecordSummary::Client("dials" | "sends")))
         });
-        let (mut all, mut unheard) = (0, 0);
-        for (cause, _) in acts {
+        let (mut all, mut unprompted) = (0, 0);
+        for (cause, _) in actions {
             all += 1;
             match *cause {
-                EventId::OUTSIDE => unheard += 1,
-                ref cause => assert!(heard(cause), "a client action should be caused by a reply"),
+                EventId::OUTSIDE => unprompted += 1,
+                ref cause => assert!(is_reply(cause), "a client action should be caused by a reply"),
             }
         }
-        (all, unheard)
+        (all, unprompted)
     }
 }
 
@@ -119,20 +119,20 @@ fn stage(formed: Option<Formation>) -> (Stage, Rc<RefCell<Records>>) {
     (stage, records)
 }
 
-fn pass(stage: &mut Stage, span: Span) {
+fn advance(stage: &mut Stage, span: Span) {
     stage.run_until(stage.now() + span).unwrap();
 }
 
 #[test]
-fn records_say_why_a_node_is_in_fail_and_who_elected_its_successor() {
+fn records_hold_evidence_for_fail_and_promotion() {
     let (mut stage, records) = stage(Some(Formation::even(3, 1)));
-    pass(&mut stage, Span::secs(5));
+    advance(&mut stage, Span::secs(5));
     let name = |no: u32| stage.world.node(NodeNo(no)).unwrap().cluster().unwrap();
     let name = |no: u32| name(no).table.node(name(no).myself);
     let names: Vec<NodeIx> = (0..6).map(name).collect();
     let node = |name: &NodeIx| NodeNo(names.iter().position(|other| other == name).unwrap() as u32);
     stage.world.kill(NodeNo(0)).unwrap();
-    pass(&mut stage, Span::secs(10));
+    advance(&mut stage, Span::secs(10));
     let records = records.borrow();
 
     let fails = |notice| matches!(notice, Notice::Fail { about, .. } if about == names[0]);
@@ -141,9 +141,9 @@ fn records_say_why_a_node_is_in_fail_and_who_elected_its_successor() {
         if let Notice::Fail { by: FailEvidence::Message(from), .. } = notice {
             // Follow the FAIL message back to the node that reached the quorum.
             let (cause, kept) = &records.events[&event];
-            assert!(kept.contains(&Kept::Delivered { from: node(&from), to: no }));
+            assert!(kept.contains(&RecordSummary::Delivered { from: node(&from), to: no }));
             let counted = records.first(node(&from), fails).expect("the sender should have marked the master as FAIL");
-            assert!(records.leads_back(*cause, counted.0));
+            assert!(records.descends_from(*cause, counted.0));
             (event, notice) = counted;
         }
         let Notice::Fail { by: FailEvidence::Majority { reporters, needed }, .. } = notice else {
@@ -165,7 +165,7 @@ fn records_say_why_a_node_is_in_fail_and_who_elected_its_successor() {
 
     let promoted = |notice| matches!(notice, Notice::Promoted { .. });
     let (event, notice) = records.first(NodeNo(3), promoted).expect("the replica should be promoted");
-    let Notice::Promoted { over, epoch, by: Mandate::Votes { from, needed } } = notice else {
+    let Notice::Promoted { over, epoch, by: PromotionBasis::Votes { from, needed } } = notice else {
         panic!("{notice:?}");
     };
     assert_eq!((over, needed), (names[0], 2));
@@ -182,27 +182,27 @@ fn records_say_why_a_node_is_in_fail_and_who_elected_its_successor() {
 }
 
 #[test]
-fn redis_cli_acts_on_what_it_hears_once_it_was_started() {
+fn redis_cli_actions_are_caused_by_replies() {
     let (mut stage, records) = stage(None);
     for no in 0..6 {
         stage.world.start(NodeNo(no)).unwrap();
     }
-    pass(&mut stage, Span::secs(1));
+    advance(&mut stage, Span::secs(1));
     let mut words: Vec<String> = ["--cluster", "create"].map(str::to_owned).to_vec();
     words.extend((7000..7006).map(|port| format!("127.0.0.1:{port}")));
     words.extend(["--cluster-replicas", "1", "--cluster-yes"].map(str::to_owned));
     stage.tools.start(&mut stage.world, Invocation { words, ..Invocation::default() });
-    pass(&mut stage, Span::secs(20));
-    assert!(!stage.tools.are_at_work());
-    let (acts, unheard) = records.borrow().acts();
-    assert!(acts > 50 && unheard == 1, "{unheard} of {acts} actions follow no reply, expected 1");
+    advance(&mut stage, Span::secs(20));
+    assert!(!stage.tools.any_running());
+    let (actions, unprompted) = records.borrow().client_actions();
+    assert!(actions > 50 && unprompted == 1, "{unprompted} of {actions} actions follow no reply, expected 1");
 }
 
 #[test]
-fn clients_act_on_what_they_hear_or_because_it_is_time() {
+fn client_actions_are_caused_by_replies_or_timers() {
     for (pace, on_time) in [(Pace::Unbounded, 0..10), (Pace::Every(Span::millis(10)), 450..520)] {
         let (mut stage, records) = stage(Some(Formation::even(3, 1)));
-        pass(&mut stage, Span::secs(5));
+        advance(&mut stage, Span::secs(5));
         let settings = Settings { pace, ..Settings::new("w") };
         let addresses: Vec<SocketAddr> =
             (7000..7006).map(|port| SocketAddr::new(LOCALHOST, port)).collect();
@@ -210,8 +210,8 @@ fn clients_act_on_what_they_hear_or_because_it_is_time() {
         let workload = Workload::new(Seed(1), 0, settings, &addresses, &members);
         stage.crew = ClientGroups::new(vec![workload], &mut stage.world);
         stage.crew.named("w").unwrap().start(&stage.world);
-        pass(&mut stage, Span::secs(5));
-        let (acts, unheard) = records.borrow().acts();
-        assert!(acts > 450 && on_time.contains(&unheard), "{pace:?}: {unheard} of {acts}");
+        advance(&mut stage, Span::secs(5));
+        let (actions, unprompted) = records.borrow().client_actions();
+        assert!(actions > 450 && on_time.contains(&unprompted), "{pace:?}: {unprompted} of {actions}");
     }
 }

@@ -8,7 +8,7 @@ fn all() -> Vec<Challenge> {
 }
 
 #[track_caller]
-fn tried(challenge: &Challenge, steps: &str) -> AttemptResult {
+fn attempt_with(challenge: &Challenge, steps: &str) -> AttemptResult {
     let attempt = challenge.judge_steps("steps", steps);
     attempt.unwrap_or_else(|rejected| panic!("{}: {rejected}", challenge.name))
 }
@@ -23,22 +23,22 @@ fn with_steps(challenge: &Challenge, steps: &[&str]) -> String {
 }
 
 #[test]
-fn each_is_done_by_its_solution_and_not_by_doing_nothing() {
+fn reference_solutions_pass_and_empty_ones_fail() {
     let all = all();
     assert_eq!(all.len(), 10);
     for challenge in &all {
-        let AttemptResult::Done(feat) = tried(challenge, &challenge.solution.join("\n")) else {
-            panic!("{}: {:?}", challenge.name, tried(challenge, &challenge.solution.join("\n")));
+        let AttemptResult::Done(solved) = attempt_with(challenge, &challenge.solution.join("\n")) else {
+            panic!("{}: {:?}", challenge.name, attempt_with(challenge, &challenge.solution.join("\n")));
         };
-        assert_eq!(feat.steps, challenge.best(), "{}", challenge.name);
-        assert!(!feat.moments.is_empty(), "{}", challenge.name);
-        let nothing = tried(challenge, "");
+        assert_eq!(solved.steps, challenge.best(), "{}", challenge.name);
+        assert!(!solved.moments.is_empty(), "{}", challenge.name);
+        let nothing = attempt_with(challenge, "");
         assert!(matches!(nothing, AttemptResult::NotYet(_)), "{}: {nothing:?}", challenge.name);
     }
 }
 
 #[test]
-fn a_challenge_cannot_be_won_by_editing_what_it_is_judged_by() {
+fn editing_the_scenario_cannot_win_a_challenge() {
     let challenge = Challenge::named("one-kill").unwrap();
     let judge = |text: &str| challenge.judge("mine.toml", text.as_bytes()).unwrap();
     let easy = challenge
@@ -54,22 +54,22 @@ fn a_challenge_cannot_be_won_by_editing_what_it_is_judged_by() {
     );
     let looked =
         with_steps(&challenge, &["after 2s redis-cli -p 7001 cluster nodes", "after 5s kill 7001"]);
-    let AttemptResult::Done(feat) = judge(&looked) else { panic!("{:?}", judge(&looked)) };
-    assert_eq!(feat.steps, 1, "read-only steps should not count");
+    let AttemptResult::Done(solved) = judge(&looked) else { panic!("{:?}", judge(&looked)) };
+    assert_eq!(solved.steps, 1, "read-only steps should not count");
 }
 
 #[test]
-fn steps_that_are_not_allowed_are_named_with_their_place() {
+fn disallowed_steps_are_reported_with_their_location() {
     let challenge = Challenge::named("one-kill").unwrap();
     let refused = |steps: &str| challenge.judge_steps("steps", steps).unwrap_err().to_string();
-    let said = refused("after 5s kill 7001\nafter 6s pause 7000");
-    assert!(said.contains("steps:2:1") && said.contains("expected `kill NODE`"), "{said}");
+    let error = refused("after 5s kill 7001\nafter 6s pause 7000");
+    assert!(error.contains("steps:2:1") && error.contains("expected `kill NODE`"), "{error}");
     assert!(refused("kill all").contains("the nodes are 7000, 7001"));
     assert!(refused("after soon kill 7000").contains("expected `after 5s STEP`"));
     assert!(refused("after 2m kill 7001").contains("too late"));
     let text = with_steps(&challenge, &["after 5s kill zone a"]);
     assert!(challenge.judge("mine.toml", text.as_bytes()).is_err());
     let text = with_steps(&challenge, &["after 5s stop 7001"]);
-    let said = challenge.judge("mine.toml", text.as_bytes()).unwrap_err().to_string();
-    assert!(said.contains("mine.toml:") && said.contains("not allowed in this challenge"), "{said}");
+    let error = challenge.judge("mine.toml", text.as_bytes()).unwrap_err().to_string();
+    assert!(error.contains("mine.toml:") && error.contains("not allowed in this challenge"), "{error}");
 }

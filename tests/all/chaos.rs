@@ -13,7 +13,7 @@ use redis_cluster_sim::resp::args;
 use redis_cluster_sim::rng::{Purpose, Seed, SmallStream};
 use redis_cluster_sim::time::{Millis, Span};
 use redis_cluster_sim::world::points::{Armed, DeathKind, Point};
-use redis_cluster_sim::world::traps::Trap;
+use redis_cluster_sim::world::traps::Interception;
 use redis_cluster_sim::world::{
     ClientNo, Fault, NodeNo, Observer, ProcessStatus, Record, Setup, Site, Wants, World,
 };
@@ -45,7 +45,7 @@ fn cluster(seed: u64) -> World {
 const KINDS: u32 = 27;
 
 /// Returns the index of a fault's variant. The match is exhaustive so that a new variant causes a
-/// compile error here; add it to [`draw`] as well.
+/// compile error here; add it to [`random_fault`] as well.
 fn kind(fault: &Fault) -> u32 {
     match fault {
         Fault::Start(_) => 0,
@@ -79,14 +79,14 @@ fn kind(fault: &Fault) -> u32 {
 }
 
 /// Generates a random fault of the given kind.
-fn draw(kind: u32, draws: &mut SmallStream) -> Fault {
-    let [node, other] = [0; 2].map(|_| NodeNo(draws.below(NODES)));
-    let [from, to] = [0; 2].map(|_| match draws.below(NODES + 1) {
+fn random_fault(kind: u32, rng: &mut SmallStream) -> Fault {
+    let [node, other] = [0; 2].map(|_| NodeNo(rng.below(NODES)));
+    let [from, to] = [0; 2].map(|_| match rng.below(NODES + 1) {
         NODES => Site::Clients,
         node => Site::Node(NodeNo(node)),
     });
-    let number = draws.below(300);
-    let micros = i64::from(draws.below(2_000_000)) - 1_000_000;
+    let number = rng.below(300);
+    let micros = i64::from(rng.below(2_000_000)) - 1_000_000;
     match kind {
         0 => Fault::Start(node),
         1 => Fault::Kill(node),
@@ -105,7 +105,7 @@ fn draw(kind: u32, draws: &mut SmallStream) -> Fault {
         14 => Fault::Heal,
         15 => Fault::Delay(from, to, Span::millis(number.into()).into()),
         16 => Fault::Loss(from, to, number as u16),
-        17 => Fault::Trap((node, other, MessageType::Pong.into()), Trap::Hold),
+        17 => Fault::Trap((node, other, MessageType::Pong.into()), Interception::Hold),
         18 => Fault::Release(node, other),
         19 => Fault::SlowDisk(node, Span::millis(number.into())),
         20 => Fault::LoseConfig(node),
@@ -118,16 +118,16 @@ fn draw(kind: u32, draws: &mut SmallStream) -> Fault {
     }
 }
 
-fn disturb(world: &mut World, draws: &mut SmallStream) -> ClientNo {
+fn inject_random_fault(world: &mut World, rng: &mut SmallStream) -> ClientNo {
     // Favour recovery over failure, or soon no node would be running.
-    let kind = match draws.below(2) {
-        0 => draws.below(KINDS),
-        _ => [0, 5, 14][draws.below(3) as usize],
+    let kind = match rng.below(2) {
+        0 => rng.below(KINDS),
+        _ => [0, 5, 14][rng.below(3) as usize],
     };
-    let fault = draw(kind, draws);
+    let fault = random_fault(kind, rng);
     // A fault that does not apply in the current state returns an error, which is fine here.
     let _ = world.apply(&fault);
-    let client = world.client_connect(LOCALHOST, 7000 + draws.below(NODES) as u16);
+    let client = world.client_connect(LOCALHOST, 7000 + rng.below(NODES) as u16);
     let words = [
         &["set", "key", "value"][..],
         &["cluster", "nodes"],
@@ -137,11 +137,11 @@ fn disturb(world: &mut World, draws: &mut SmallStream) -> ClientNo {
         &["flushall"],
         &["get", "key"],
     ];
-    world.client_send(client, args(words[draws.below(words.len() as u32) as usize]));
+    world.client_send(client, args(words[rng.below(words.len() as u32) as usize]));
     client
 }
 
-fn mend(world: &mut World, clients: Vec<ClientNo>) {
+fn recover(world: &mut World, clients: Vec<ClientNo>) {
     // Close the clients first, so that a delayed command cannot crash a node later. Commands that
     // were already delivered may take a while to finish.
     clients.into_iter().for_each(|client| world.client_close(client));
@@ -172,21 +172,21 @@ fn mend(world: &mut World, clients: Vec<ClientNo>) {
 }
 
 /// Runs one seed, and returns the fingerprint and the number of records.
-fn play(seed: u64, watched: bool) -> (u64, u64) {
+fn run_seed(seed: u64, watched: bool) -> (u64, u64) {
     let mut world = cluster(seed);
     let records = Rc::new(Cell::new(0));
     if watched {
         world.observe(Box::new(Watcher(Rc::clone(&records))));
     }
-    let mut draws = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
+    let mut rng = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
     world.run_until(world.now() + Span::secs(5)).unwrap();
     let mut clients = Vec::new();
     for _ in 0..FAULTS {
-        clients.push(disturb(&mut world, &mut draws));
-        let pause = draws.span(Span::ZERO, Span::secs(3));
+        clients.push(inject_random_fault(&mut world, &mut rng));
+        let pause = rng.span(Span::ZERO, Span::secs(3));
         world.run_until(world.now() + pause).unwrap();
     }
-    mend(&mut world, clients);
+    recover(&mut world, clients);
     world.run_until(world.now() + Span::secs(150)).unwrap();
     assert!(world.graph().all_intact());
     let statuses: Vec<_> = (0..NODES).map(|node| world.status(NodeNo(node))).collect();
@@ -195,19 +195,19 @@ fn play(seed: u64, watched: bool) -> (u64, u64) {
 }
 
 #[test]
-fn every_kind_of_fault_is_drawn() {
-    let mut draws = Seed(1).small_stream(Purpose::Schedule, 0, 0);
+fn every_kind_of_fault_is_generated() {
+    let mut rng = Seed(1).small_stream(Purpose::Schedule, 0, 0);
     for number in 0..KINDS {
-        assert_eq!(kind(&draw(number, &mut draws)), number);
+        assert_eq!(kind(&random_fault(number, &mut rng)), number);
     }
 }
 
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all chaos:: -- --ignored"]
-fn a_disturbed_run_repeats_itself_watched_or_not() {
+fn runs_are_deterministic_with_or_without_an_observer() {
     for seed in 0..8 {
-        let (fingerprint, records) = play(seed, true);
+        let (fingerprint, records) = run_seed(seed, true);
         assert!(records > 10_000, "{records}");
-        assert_eq!(play(seed, false).0, fingerprint, "seed {seed}");
+        assert_eq!(run_seed(seed, false).0, fingerprint, "seed {seed}");
     }
 }

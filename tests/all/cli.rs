@@ -7,7 +7,7 @@ use std::process::{Command, Output, Stdio};
 use crate::common;
 
 /// A valid scenario that inspects an already formed cluster.
-const FINE: &str = r#"
+const VALID: &str = r#"
 title = "A formed cluster"
 [cluster]
 masters = 3
@@ -27,11 +27,11 @@ fn file(name: &str, text: impl AsRef<[u8]>) -> String {
     path.to_str().unwrap().to_owned()
 }
 
-/// Writes a copy of [`FINE`] with different steps and returns its path.
+/// Writes a copy of [`VALID`] with different steps and returns its path.
 fn with_steps(name: &str, steps: &str) -> String {
     file(
         name,
-        FINE.replace(
+        VALID.replace(
             r#"["wait 1s", "expect cluster ok", "redis-cli -p 7000 config rewrite", "log 7000"]"#,
             steps,
         ),
@@ -39,10 +39,10 @@ fn with_steps(name: &str, steps: &str) -> String {
 }
 
 #[track_caller]
-fn assert_ends(output: &Output, code: i32, stderr: &str) {
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(code), "{said}");
-    assert!(said.contains(stderr), "{said}");
+fn assert_exits(output: &Output, code: i32, stderr: &str) {
+    let actual = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(code), "{actual}");
+    assert!(actual.contains(stderr), "{actual}");
 }
 
 fn stdout(output: &Output) -> String {
@@ -50,7 +50,7 @@ fn stdout(output: &Output) -> String {
 }
 
 #[test]
-fn help_that_cannot_be_written_is_said() {
+fn failure_to_write_help_is_reported() {
     for option in ["--help", "--version"] {
         let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
         let output = Command::new(env!("CARGO_BIN_EXE_sim"))
@@ -59,17 +59,17 @@ fn help_that_cannot_be_written_is_said() {
             .stderr(Stdio::piped())
             .output()
             .unwrap();
-        assert_ends(&output, 2, "error: cannot write the output: No space left on device");
-        assert_ends(&sim(&[option]), 0, "");
+        assert_exits(&output, 2, "error: cannot write the output: No space left on device");
+        assert_exits(&sim(&[option]), 0, "");
     }
 }
 
 #[test]
-fn a_limit_that_is_over_before_the_first_step_is_shown_there() {
+fn limit_reached_during_startup_points_at_the_first_step() {
     let path = with_steps("short.toml", r#"["wait 1ms"]"#);
     let output = sim(&["run", &path, "--set", "limit=20ms", "--set", "cluster.start=cold"]);
-    assert_ends(&output, 3, "the run reached its time limit of 20ms");
-    assert_ends(&output, 3, "^^^^^^^^ before this step: the cluster is still starting");
+    assert_exits(&output, 3, "the run reached its time limit of 20ms");
+    assert_exits(&output, 3, "^^^^^^^^ before this step: the cluster is still starting");
 }
 
 #[test]
@@ -80,43 +80,43 @@ fn a_scenario_is_read_from_standard_input() {
         Command::new(env!("CARGO_BIN_EXE_sim")).args(args).stdin(input).output().unwrap()
     };
     for command in ["run", "check", "graph"] {
-        assert_ends(&with_input(&[command, "-"], FINE), 0, "");
+        assert_exits(&with_input(&[command, "-"], VALID), 0, "");
     }
-    assert_eq!(stdout(&with_input(&["check", "-"], FINE)), "<stdin>: ok, 3 nodes, 4 steps\n");
-    let dies = FINE.replace("wait 1s\", \"expect cluster ok", "kill 7002\", \"wait 20s");
-    assert_ends(
+    assert_eq!(stdout(&with_input(&["check", "-"], VALID)), "<stdin>: ok, 3 nodes, 4 steps\n");
+    let dies = VALID.replace("wait 1s\", \"expect cluster ok", "kill 7002\", \"wait 20s");
+    assert_exits(
         &with_input(&["sweep", "-", "--seeds", "1..2", "--measure", "pfail"], &dies),
         0,
         "",
     );
-    let wrong = FINE.replace("wait 1s", "explode");
-    assert_ends(&with_input(&["run", "-"], &wrong), 2, "<stdin>:7:11");
-    assert_ends(&with_input(&["run", "-"], ""), 2, "the scenario is empty");
+    let wrong = VALID.replace("wait 1s", "explode");
+    assert_exits(&with_input(&["run", "-"], &wrong), 2, "<stdin>:7:11");
+    assert_exits(&with_input(&["run", "-"], ""), 2, "the scenario is empty");
 }
 
 #[test]
-fn what_others_wrote_looks_the_same_on_a_terminal_and_in_a_pipe() {
+fn escape_sequences_in_input_are_escaped_in_output() {
     let steps = r##"["# \u001b[31mred", "redis-cli -p 7000 \u001b[31mred", "expect output contains \"\u001b[32m\""]"##;
     let path = with_steps("escapes.toml", steps);
     for color in ["never", "always"] {
         let output = sim(&["run", &path, "--color", color]);
-        assert_ends(&output, 1, "");
-        let (said, printed) = (String::from_utf8_lossy(&output.stderr), stdout(&output));
+        assert_exits(&output, 1, "");
+        let (stderr, printed) = (String::from_utf8_lossy(&output.stderr), stdout(&output));
         assert!(printed.contains(r"# \x1b[31mred"), "{printed}");
         for foreign in ["\u{1b}[31mred", "\u{1b}[32m"] {
-            assert!(!printed.contains(foreign) && !said.contains(foreign), "{printed}{said}");
+            assert!(!printed.contains(foreign) && !stderr.contains(foreign), "{printed}{stderr}");
         }
     }
     for args in [["run", "\u{1b}[31m.toml"], ["check", "\u{1b}[31m.toml"], ["\u{1b}[31m", "x"]] {
         let output = sim(&[&args[..], &["--color", "always"]].concat());
-        assert_ends(&output, 2, r"\x1b[31m");
+        assert_exits(&output, 2, r"\x1b[31m");
     }
 }
 
 #[test]
-fn a_run_that_goes_well_ends_with_0_and_prints_a_session() {
-    let output = sim(&["run", &file("fine.toml", FINE)]);
-    assert_ends(&output, 0, "");
+fn successful_run_exits_with_0_and_prints_a_transcript() {
+    let output = sim(&["run", &file("fine.toml", VALID)]);
+    assert_exits(&output, 0, "");
     assert!(
         stdout(&output)
             .starts_with("# A formed cluster\n# Redis 6.2.3, seed 1\n\n# 00:00:0")
@@ -127,42 +127,42 @@ fn a_run_that_goes_well_ends_with_0_and_prints_a_session() {
 }
 
 #[test]
-fn an_expectation_that_fails_ends_with_1_and_shows_what_was_found() {
+fn failed_expectation_exits_with_1_and_shows_the_actual_value() {
     let path = with_steps("unexpected.toml", r#"["expect 7000 cluster_size 4", "wait 1s"]"#);
     let output = sim(&["run", &path]);
-    assert_ends(&output, 1, "this expectation is not met");
-    assert_ends(&output, 1, "unexpected.toml:7:11");
-    assert_ends(&output, 1, "^^^ found: 7000 has cluster_size:3");
+    assert_exits(&output, 1, "this expectation is not met");
+    assert_exits(&output, 1, "unexpected.toml:7:11");
+    assert_exits(&output, 1, "^^^ found: 7000 has cluster_size:3");
 }
 
 #[test]
-fn a_redis_cli_that_ends_before_it_is_aborted_ends_a_run_with_1() {
+fn redis_cli_finishing_before_its_abort_exits_with_1() {
     let path = with_steps(
         "never_aborted.toml",
         r#"["wait 1s", "abort after 11: redis-cli --cluster check 127.0.0.1:7000", "wait 1s"]"#,
     );
     let output = sim(&["run", &path]);
-    assert_ends(&output, 1, "redis-cli exited before it could be aborted");
-    assert_ends(&output, 1, "never_aborted.toml:7:22");
-    assert_ends(&output, 1, "it sent only 10 requests");
+    assert_exits(&output, 1, "redis-cli exited before it could be aborted");
+    assert_exits(&output, 1, "never_aborted.toml:7:22");
+    assert_exits(&output, 1, "it sent only 10 requests");
     assert!(stdout(&output).ends_with("[OK] All 16384 slots covered.\n"));
 }
 
 #[test]
-fn what_is_waited_for_in_vain_ends_with_3() {
+fn timeout_exits_with_3() {
     let path = with_steps("vain.toml", r#"["wait until 7000 knows 2 within 5s"]"#);
-    assert_ends(&sim(&["run", &path]), 3, "timed out after 5s");
+    assert_exits(&sim(&["run", &path]), 3, "timed out after 5s");
     let path = with_steps("limit.toml", r#"["wait until 7000 knows 2"]"#);
-    assert_ends(&sim(&["run", &path, "--set", "limit=20s"]), 3, "its time limit of 20s");
+    assert_exits(&sim(&["run", &path, "--set", "limit=20s"]), 3, "its time limit of 20s");
 }
 
 #[test]
-fn the_line_that_nobody_answers_is_pointed_at() {
+fn timeout_points_at_the_unanswered_input_line() {
     let steps = r#"["in background: redis-cli -c -p 7000", "> blpop queue 0", "> get queue",
         "wait for redis-cli"]"#;
     let output = sim(&["run", &with_steps("blocked.toml", steps)]);
-    assert_ends(&output, 3, "the run reached its time limit of 1h");
-    assert_ends(
+    assert_exits(&output, 3, "the run reached its time limit of 1h");
+    assert_exits(
         &output,
         3,
         "^^^^^^^^^^^^^^^ redis-cli is still waiting for the reply to this line",
@@ -170,30 +170,30 @@ fn the_line_that_nobody_answers_is_pointed_at() {
 }
 
 #[test]
-fn a_duration_for_a_point_in_time_is_told_how_to_be_one() {
-    let output = sim(&["run", "--until", "1s", &file("until_1s.toml", FINE)]);
-    assert_ends(&output, 2, "write `+1s`");
+fn duration_given_as_a_time_suggests_a_plus_sign() {
+    let output = sim(&["run", "--until", "1s", &file("until_1s.toml", VALID)]);
+    assert_exits(&output, 2, "write `+1s`");
 }
 
 #[test]
-fn a_step_that_cannot_be_done_ends_with_2() {
+fn impossible_step_exits_with_2() {
     let path = with_steps("impossible.toml", r#"["wait 1ms", "at +1us kill 7000"]"#);
-    assert_ends(&sim(&["run", &path]), 2, "this step is scheduled in the past");
+    assert_exits(&sim(&["run", &path]), 2, "this step is scheduled in the past");
 }
 
 #[test]
-fn a_question_without_an_answer_and_an_answer_without_a_question_end_with_2() {
+fn missing_or_unread_input_exits_with_2() {
     let path = with_steps(
         "unanswered.toml",
         r#"["redis-cli --cluster reshard 127.0.0.1:7000", "> 0", "> 0", "> 0", "> 0"]"#,
     );
     let output = sim(&["run", &path]);
-    assert_ends(&output, 2, "redis-cli is waiting for input");
-    assert_ends(&output, 2, "it prompts with `How many slots do you want to move (from 1 to 16384)?`");
+    assert_exits(&output, 2, "redis-cli is waiting for input");
+    assert_exits(&output, 2, "it prompts with `How many slots do you want to move (from 1 to 16384)?`");
     let path = with_steps("unread.toml", r#"["redis-cli -p 7000", "> quit", "> ping"]"#);
-    assert_ends(&sim(&["run", &path]), 2, "redis-cli exited before it read this input");
+    assert_exits(&sim(&["run", &path]), 2, "redis-cli exited before it read this input");
     let path = with_steps("monitor.toml", r#"["redis-cli -p 7000 monitor"]"#);
-    assert_ends(&sim(&["run", &path]), 2, "`monitor` is not supported in a redis-cli step");
+    assert_exits(&sim(&["run", &path]), 2, "`monitor` is not supported in a redis-cli step");
 }
 
 #[test]
@@ -210,74 +210,74 @@ fn processes_are_started_stopped_paused_and_started_again() {
             "wait until cluster ok within 30s",
         ]"#,
     );
-    assert_ends(&sim(&["run", &path]), 0, "");
+    assert_exits(&sim(&["run", &path]), 0, "");
 }
 
 #[test]
-fn a_server_that_cannot_start_ends_a_run_with_its_last_words() {
+fn startup_failure_shows_the_last_log_lines() {
     let path = file(
         "corrupt.toml",
         "[[node]]\nport = 7000\nnodes-conf = \"nonsense\\n\"\n[script]\nsteps = [\"start 7000\"]\n",
     );
     let output = sim(&["run", &path]);
-    assert_ends(&output, 2, "node 7000 did not start");
-    assert_ends(&output, 2, "corrupted cluster config file");
+    assert_exits(&output, 2, "node 7000 did not start");
+    assert_exits(&output, 2, "corrupted cluster config file");
     let typed = std::fs::read_to_string(&path).unwrap();
     let typed = typed.replace("start 7000", "redis-server 7000/redis.conf\", \"cat 7000/redis.log");
     let output = sim(&["run", &file("corrupt_too.toml", typed)]);
-    assert_ends(&output, 0, "");
+    assert_exits(&output, 0, "");
     assert!(stdout(&output).contains("corrupted cluster config file"));
 }
 
 #[test]
-fn a_lesson_asks_shows_and_judges() {
+fn lesson_shows_a_quiz_and_checks_a_solution() {
     let lesson = sim(&["lesson", "1", "--runs", "10"]);
-    assert_ends(&lesson, 0, "");
-    let said = stdout(&lesson);
+    assert_exits(&lesson, 0, "");
+    let text = stdout(&lesson);
     for part in ["Make a prediction", "The answer is: 7003, its replica", "$ redis-cli", "Your turn"] {
-        assert!(said.contains(part), "{part}: {said}");
+        assert!(text.contains(part), "{part}: {text}");
     }
     let mine = file("mine.toml", "");
     std::fs::remove_file(&mine).unwrap();
-    assert_ends(&sim(&["lesson", "1", "--ground", &mine]), 0, "");
-    assert_ends(&sim(&["lesson", "1", "--ground", &mine]), 2, "mine.toml");
-    assert_ends(&sim(&["lesson", "1", "--check", &mine]), 1, "");
-    let ground = std::fs::read_to_string(&mine).unwrap();
-    std::fs::write(&mine, ground.replace("  \"wait 1m\"", "  \"kill 7004\",\n  \"wait 1m\""))
+    assert_exits(&sim(&["lesson", "1", "--ground", &mine]), 0, "");
+    assert_exits(&sim(&["lesson", "1", "--ground", &mine]), 2, "mine.toml");
+    assert_exits(&sim(&["lesson", "1", "--check", &mine]), 1, "");
+    let starter = std::fs::read_to_string(&mine).unwrap();
+    std::fs::write(&mine, starter.replace("  \"wait 1m\"", "  \"kill 7004\",\n  \"wait 1m\""))
         .unwrap();
-    assert_ends(&sim(&["lesson", "1", "--check", &mine]), 0, "");
+    assert_exits(&sim(&["lesson", "1", "--check", &mine]), 0, "");
 }
 
 /// Runs `sim` with `typed` on stdin.
-fn with_typed(args: &[&str], typed: &str) -> Output {
+fn sim_with_stdin(args: &[&str], typed: &str) -> Output {
     let input = std::fs::File::open(file(&format!("typed_{}", typed.len()), typed)).unwrap();
     Command::new(env!("CARGO_BIN_EXE_sim")).args(args).stdin(input).output().unwrap()
 }
 
 #[test]
-fn a_lesson_asks_again_until_there_is_an_answer() {
-    let said = stdout(&with_typed(&["lesson", "1", "--runs", "0"], "\n4\n7O03\n2\n"));
-    assert_eq!(said.matches("1 to 3: ").count(), 4, "{said}");
-    assert!(said.contains("1 to 3: 2\nCorrect.\n") && !said.contains("The answer is: "), "{said}");
-    let wrong = stdout(&with_typed(&["lesson", "1", "--runs", "0"], "3\n"));
+fn lesson_prompts_again_after_invalid_input() {
+    let text = stdout(&sim_with_stdin(&["lesson", "1", "--runs", "0"], "\n4\n7O03\n2\n"));
+    assert_eq!(text.matches("1 to 3: ").count(), 4, "{text}");
+    assert!(text.contains("1 to 3: 2\nCorrect.\n") && !text.contains("The answer is: "), "{text}");
+    let wrong = stdout(&sim_with_stdin(&["lesson", "1", "--runs", "0"], "3\n"));
     assert!(wrong.contains("1 to 3: 3\nThe answer is: 7003, its replica\n"), "{wrong}");
 }
 
 #[test]
-fn a_lesson_shows_clients_only_where_its_script_speaks_of_them() {
-    let said = |lesson| stdout(&sim(&["lesson", lesson, "--runs", "0"]));
-    assert!(!said("1").contains("slot-seconds") && said("3").contains("slot-seconds"));
-    assert_eq!(said("1").matches("Which node will serve its keys?").count(), 1);
+fn lesson_shows_client_stats_only_if_its_script_uses_them() {
+    let output_of = |lesson| stdout(&sim(&["lesson", lesson, "--runs", "0"]));
+    assert!(!output_of("1").contains("slot-seconds") && output_of("3").contains("slot-seconds"));
+    assert_eq!(output_of("1").matches("Which node will serve its keys?").count(), 1);
 }
 
 #[test]
-fn a_goal_that_is_not_reached_names_what_the_lesson_waits_for() {
-    let ground = sim(&["lesson", "4", "--ground", "-"]);
-    let text = stdout(&ground);
+fn unmet_lesson_goal_names_the_condition() {
+    let starter = sim(&["lesson", "4", "--ground", "-"]);
+    let text = stdout(&starter);
     assert!(text.starts_with("# Start over and kill the same two nodes, but keep the cluster available.\n"));
     assert!(text.contains("# Do not use these steps: start, restart.\n"), "{text}");
     let check = sim(&["lesson", "4", "--check", &file("ground_4.toml", text)]);
-    assert_ends(&check, 1, "");
+    assert_exits(&check, 1, "");
     assert_eq!(
         stdout(&check),
         "Not yet: the goal is `7000 stopped`, but 7000 is running.\n"
@@ -285,22 +285,22 @@ fn a_goal_that_is_not_reached_names_what_the_lesson_waits_for() {
 }
 
 #[test]
-fn what_comes_with_the_program_is_named_where_its_file_is_missing() {
+fn missing_file_suggests_the_built_in_scenario() {
     let elsewhere = |args: &[&str]| {
         let folder = env!("CARGO_TARGET_TMPDIR");
         Command::new(env!("CARGO_BIN_EXE_sim")).args(args).current_dir(folder).output().unwrap()
     };
     for name in ["scenarios/node_down.toml", "node_down", "node_down.toml"] {
-        assert_ends(&elsewhere(&["run", name]), 2, "hint: use `@node_down` for the built-in scenario");
+        assert_exits(&elsewhere(&["run", name]), 2, "hint: use `@node_down` for the built-in scenario");
     }
-    assert_ends(&elsewhere(&["run", "no-such.toml"]), 2, "expected a scenario file in TOML format");
+    assert_exits(&elsewhere(&["run", "no-such.toml"]), 2, "expected a scenario file in TOML format");
     let listing = elsewhere(&["new", "--from", "no-such.txt", "-"]);
-    assert_ends(&listing, 2, "the output of `redis-cli cluster nodes`");
-    assert_ends(&elsewhere(&["lesson", "kill"]), 2, "error: no lesson `kill`");
+    assert_exits(&listing, 2, "the output of `redis-cli cluster nodes`");
+    assert_exits(&elsewhere(&["lesson", "kill"]), 2, "error: no lesson `kill`");
 }
 
 #[test]
-fn the_manual_comes_with_the_program_and_fits_into_80_columns() {
+fn manual_is_built_in_and_help_fits_80_columns() {
     let steps = stdout(&sim(&["help", "steps"]));
     for verb in redis_cluster_sim::scenario::step::verbs() {
         assert!(steps.contains(verb), "{verb}");
@@ -314,27 +314,27 @@ fn the_manual_comes_with_the_program_and_fits_into_80_columns() {
         let longest = page.lines().max_by_key(|line| line.chars().count()).unwrap();
         assert!(longest.chars().count() <= 80, "{longest}");
     }
-    assert_ends(&sim(&["help", "no-such-page"]), 2, "no-such-page");
-    assert_ends(&sim(&["man", "no-such-page"]), 2, "the manual has no page `no-such-page`");
+    assert_exits(&sim(&["help", "no-such-page"]), 2, "no-such-page");
+    assert_exits(&sim(&["man", "no-such-page"]), 2, "the manual has no page `no-such-page`");
 }
 
 #[test]
-fn pages_of_commands_are_made_for_man() {
+fn man_pages_are_generated_for_commands() {
     assert!(stdout(&sim(&["man"])).contains(".TH sim 1"));
     assert!(stdout(&sim(&["man", "run"])).contains(".TH sim-run 1"));
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().to_str().unwrap();
     for args in [vec!["man", "--out", path], vec!["man", path]] {
-        assert_ends(&sim(&args), 0, "");
+        assert_exits(&sim(&args), 0, "");
         std::fs::remove_file(folder.path().join("sim-fuzz-merge.1")).unwrap();
     }
 }
 
 #[test]
-fn a_wrong_scenario_or_option_ends_with_2() {
-    let fine = file("fine_too.toml", FINE);
+fn invalid_scenario_or_option_exits_with_2() {
+    let fine = file("fine_too.toml", VALID);
     let wrong = file("wrong.toml", "[script]\nsteps = [\"explode\"]\n");
-    for (args, said) in [
+    for (args, message) in [
         (vec!["check", &wrong], "unknown step `explode`"),
         (vec!["run", &wrong], "unknown step `explode`"),
         (vec!["run", "no/such/file.toml"], "error: cannot read no/such/file.toml: No such file"),
@@ -351,29 +351,29 @@ fn a_wrong_scenario_or_option_ends_with_2() {
         (vec!["runn", &fine], "run"),
         (vec![], "Usage: sim"),
     ] {
-        assert_ends(&sim(&args), 2, said);
+        assert_exits(&sim(&args), 2, message);
     }
 }
 
 #[test]
-fn a_negative_seed_is_called_what_it_is() {
-    let output = sim(&["run", &file("negative_seed.toml", FINE), "--seed", "-1"]);
-    assert_ends(&output, 2, "invalid value '-1' for '--seed <N>'");
+fn negative_seed_is_an_invalid_value() {
+    let output = sim(&["run", &file("negative_seed.toml", VALID), "--seed", "-1"]);
+    assert_exits(&output, 2, "invalid value '-1' for '--seed <N>'");
 }
 
 #[test]
-fn check_goes_through_all_files() {
-    let fine = file("fine_three.toml", FINE);
+fn check_continues_after_an_invalid_file() {
+    let fine = file("fine_three.toml", VALID);
     let wrong = file("wrong_too.toml", "x = 1");
     let output = sim(&["check", &wrong, &fine]);
-    assert_ends(&output, 2, "unknown key `x`");
+    assert_exits(&output, 2, "unknown key `x`");
     assert!(stdout(&output).ends_with("fine_three.toml: ok, 3 nodes, 4 steps\n"));
 }
 
 #[test]
-fn json_is_an_object_for_each_line() {
-    let output = sim(&["run", &file("json.toml", FINE), "--format", "json"]);
-    assert_ends(&output, 0, "");
+fn json_output_has_one_object_per_line() {
+    let output = sim(&["run", &file("json.toml", VALID), "--format", "json"]);
+    assert_exits(&output, 0, "");
     let text = stdout(&output);
     let records: Vec<serde_json::Value> =
         text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -386,9 +386,9 @@ fn json_is_an_object_for_each_line() {
 
 #[test]
 fn quiet_prints_nothing_and_stats_go_to_stderr() {
-    let path = file("quiet.toml", FINE);
+    let path = file("quiet.toml", VALID);
     let output = sim(&["run", &path, "--quiet", "--stats"]);
-    assert_ends(&output, 0, "fingerprint");
+    assert_exits(&output, 0, "fingerprint");
     assert!(output.stdout.is_empty());
     let again = sim(&["run", &path, "--quiet"]);
     assert!(again.stdout.is_empty() && again.stderr.is_empty());
@@ -396,21 +396,21 @@ fn quiet_prints_nothing_and_stats_go_to_stderr() {
 
 #[test]
 fn until_stops_a_run_early() {
-    let output = sim(&["run", &file("until.toml", FINE), "--until", "+500ms"]);
-    assert_ends(&output, 0, "");
+    let output = sim(&["run", &file("until.toml", VALID), "--until", "+500ms"]);
+    assert_exits(&output, 0, "");
     assert!(!stdout(&output).contains("wait"));
 }
 
 #[test]
 fn live_logs_come_between_the_steps_and_only_once() {
-    let output = sim(&["run", &file("live.toml", FINE), "--log", "all"]);
+    let output = sim(&["run", &file("live.toml", VALID), "--log", "all"]);
     let text = stdout(&output);
     assert_eq!(text.matches("Running mode=cluster, port=7000.").count(), 1);
     assert!(text.contains("Running mode=cluster, port=7002."));
 }
 
 #[test]
-fn log_lines_of_several_nodes_say_whose_they_are_and_those_of_one_look_as_in_its_log() {
+fn log_lines_are_prefixed_only_for_multiple_nodes() {
     let path = with_steps("whose.toml", r#"["kill 7002", "wait 30s", "log 7000", "log all"]"#);
     let lines = |options: &[&str]| {
         let output = stdout(&sim(&[&["run", path.as_str()], options].concat()));
@@ -437,13 +437,13 @@ fn log_lines_of_several_nodes_say_whose_they_are_and_those_of_one_look_as_in_its
 
 #[test]
 fn colours_are_for_terminals_unless_asked_for() {
-    let path = file("colours.toml", FINE);
+    let path = file("colours.toml", VALID);
     assert!(!stdout(&sim(&["run", &path])).contains('\x1b'));
     assert!(stdout(&sim(&["run", &path, "--color", "always"])).contains('\x1b'));
 }
 
 #[test]
-fn a_reader_who_has_had_enough_is_no_failure() {
+fn broken_pipe_is_not_an_error() {
     let path = with_steps("pipe.toml", r#"["wait 1s", "log 7000", "wait 1s", "log 7001"]"#);
     for args in [vec!["run", &path, "--format", "json", "--log", "all"], vec!["schema"]] {
         let mut child = Command::new(env!("CARGO_BIN_EXE_sim"))
@@ -453,14 +453,14 @@ fn a_reader_who_has_had_enough_is_no_failure() {
             .spawn()
             .unwrap();
         drop(child.stdout.take());
-        let mut said = String::new();
-        child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
-        assert_eq!((child.wait().unwrap().code(), said.as_str()), (Some(0), ""), "{args:?}");
+        let mut stderr = String::new();
+        child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
+        assert_eq!((child.wait().unwrap().code(), stderr.as_str()), (Some(0), ""), "{args:?}");
     }
 }
 
 #[test]
-fn a_failure_that_nobody_reads_about_is_one_all_the_same() {
+fn closed_stderr_keeps_the_failure_exit_code() {
     let path = with_steps("unread_failure.toml", r#"["expect 7000 cluster_size 4"]"#);
     for command in ["run", "graph"] {
         let mut child = Command::new(env!("CARGO_BIN_EXE_sim"))
@@ -475,7 +475,7 @@ fn a_failure_that_nobody_reads_about_is_one_all_the_same() {
 }
 
 #[test]
-fn files_are_checked_to_the_last_also_if_nobody_reads_about_the_good_ones() {
+fn check_continues_after_stdout_is_closed() {
     let good = with_steps("unread_check.toml", r#"["wait 1s"]"#);
     let mut child = Command::new(env!("CARGO_BIN_EXE_sim"))
         .args(["check", &good, "no-such-file.toml"])
@@ -489,19 +489,19 @@ fn files_are_checked_to_the_last_also_if_nobody_reads_about_the_good_ones() {
 
 #[test]
 #[cfg(unix)]
-fn a_file_that_never_ends_is_no_scenario() {
+fn endless_file_is_rejected() {
     let output = sim(&["check", "/dev/zero"]);
-    assert_ends(&output, 2, "cannot read /dev/zero: the file is larger than 16777216 bytes");
+    assert_exits(&output, 2, "cannot read /dev/zero: the file is larger than 16777216 bytes");
 }
 
 #[test]
-fn what_is_so_is_said_when_it_should_not_be() {
+fn failed_negated_expectation_shows_the_actual_state() {
     let path = with_steps("negated.toml", r#"["expect not cluster ok"]"#);
-    assert_ends(&sim(&["run", &path]), 1, "^^^ found: 7000, 7001, 7002 report ok");
+    assert_exits(&sim(&["run", &path]), 1, "^^^ found: 7000, 7001, 7002 report ok");
 }
 
 #[test]
-fn the_schema_is_one_of_json_schema_and_knows_the_keys() {
+fn schema_is_json_schema_and_lists_the_keys() {
     let schema: serde_json::Value = serde_json::from_slice(&sim(&["schema"]).stdout).unwrap();
     assert_eq!(schema["$schema"], "https://json-schema.org/draft/2020-12/schema");
     assert!(schema["properties"]["script"].is_object());
@@ -509,7 +509,7 @@ fn the_schema_is_one_of_json_schema_and_knows_the_keys() {
 }
 
 #[test]
-fn the_graph_shows_nodes_and_what_is_cut() {
+fn graph_shows_cut_and_delayed_links() {
     let path = with_steps(
         "graph.toml",
         r#"["wait 1s", "cut 7000 -> 7001", "delay 7002 -> 7000 5ms..9ms"]"#,
@@ -523,14 +523,14 @@ fn the_graph_shows_nodes_and_what_is_cut() {
 }
 
 #[test]
-fn help_and_version_are_no_errors() {
-    assert_ends(&sim(&["--help"]), 0, "");
-    assert_ends(&sim(&["run", "--help"]), 0, "");
+fn help_and_version_exit_with_0() {
+    assert_exits(&sim(&["--help"]), 0, "");
+    assert_exits(&sim(&["run", "--help"]), 0, "");
     assert!(stdout(&sim(&["--version"])).starts_with("sim "));
 }
 
 #[test]
-fn a_node_that_has_moved_is_talked_to_at_its_new_address() {
+fn moved_node_is_reachable_at_its_new_address() {
     let text = r#"
 [[node]]
 port = 7000
@@ -542,13 +542,13 @@ steps = [
   "redis-cli --cluster info 127.0.0.1:7010",
 ]
 "#;
-    assert_ends(&sim(&["run", &file("moved.toml", text)]), 0, "");
+    assert_exits(&sim(&["run", &file("moved.toml", text)]), 0, "");
     let text = text.replace("-p 7010", "-p 7011");
-    assert_ends(&sim(&["check", &file("moved_elsewhere.toml", text)]), 2, "`7011`");
+    assert_exits(&sim(&["check", &file("moved_elsewhere.toml", text)]), 2, "`7011`");
 }
 
 #[test]
-fn a_node_that_binds_its_loopback_is_refused_to_other_machines() {
+fn node_bound_to_loopback_refuses_other_hosts() {
     let text = r#"
 [config]
 bind = "127.0.0.1 -::1"
@@ -569,23 +569,23 @@ steps = [
   "expect 192.168.0.2:6379 cluster_known_nodes 1",
 ]
 "#;
-    assert_ends(&sim(&["run", &file("loopback.toml", text)]), 0, "");
+    assert_exits(&sim(&["run", &file("loopback.toml", text)]), 0, "");
 }
 
 #[test]
-fn scenarios_that_come_along_run_by_their_names() {
+fn built_in_scenarios_run_by_name() {
     let printed = stdout(&sim(&["examples", "node_down"]));
     assert_eq!(printed, std::fs::read_to_string("scenarios/node_down.toml").unwrap());
-    assert_ends(&sim(&["run", "@found/replica_gets_slots", "--quiet"]), 1, "was violated");
-    assert_ends(&sim(&["run", "@node_donw"]), 2, "did you mean `node_down`?");
+    assert_exits(&sim(&["run", "@found/replica_gets_slots", "--quiet"]), 1, "was violated");
+    assert_exits(&sim(&["run", "@node_donw"]), 2, "did you mean `node_down`?");
 }
 
 #[test]
-fn a_first_scenario_overwrites_nothing() {
+fn new_does_not_overwrite_a_file() {
     let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("first.toml");
     let _ = std::fs::remove_file(&path);
     let path = path.to_str().unwrap();
-    assert_ends(&sim(&["new", path]), 0, "");
-    assert_ends(&sim(&["run", path]), 0, "");
-    assert_ends(&sim(&["new", path]), 2, "File exists");
+    assert_exits(&sim(&["new", path]), 0, "");
+    assert_exits(&sim(&["run", path]), 0, "");
+    assert_exits(&sim(&["new", path]), 2, "File exists");
 }

@@ -29,7 +29,7 @@ fn crash_and_restart(cluster: &mut Cluster, node: u32) {
 }
 
 #[test]
-fn config_rewrite_outlives_the_process() {
+fn config_rewrite_survives_a_restart() {
     let mut cluster = plain();
     cluster.command(0, "CONFIG SET cluster-node-timeout 2500");
     cluster.command(0, "CONFIG SET cluster-migration-barrier 3");
@@ -47,7 +47,7 @@ fn config_rewrite_outlives_the_process() {
 }
 
 #[test]
-fn keys_outlive_a_crash_with_an_append_only_file_only() {
+fn keys_survive_a_crash_only_with_aof() {
     for (configure, left) in [
         ((|_| {}) as fn(&mut Config), Reply::Nil),
         (|config| config.appendonly = true, Reply::bulk("v")),
@@ -61,7 +61,7 @@ fn keys_outlive_a_crash_with_an_append_only_file_only() {
 }
 
 #[test]
-fn debug_sleep_holds_everybody_up() {
+fn debug_sleep_blocks_all_clients() {
     let mut cluster = plain();
     let (sleeper, other) = (cluster.connect(0), cluster.connect(0));
     cluster.send(sleeper, "DEBUG SLEEP 0.7");
@@ -87,8 +87,8 @@ fn migrate_moves_a_key_over_the_network_11_16() {
     let asked = cluster.command(0, "GET {b}");
     assert_eq!(asked.error(), Some("ASK 3300 127.0.0.1:7001"));
     let client = cluster.connect(1);
-    cluster.ask(client, "ASKING");
-    assert_eq!(cluster.ask(client, "GET {b}"), Reply::bulk("v"));
+    cluster.call(client, "ASKING");
+    assert_eq!(cluster.call(client, "GET {b}"), Reply::bulk("v"));
     cluster.run(Span::secs(1));
     let digest = |cluster: &mut Cluster, node| cluster.command(node, "DEBUG DIGEST");
     assert_eq!(digest(&mut cluster, 0), digest(&mut cluster, 3), "the source's replica should delete the key");
@@ -96,7 +96,7 @@ fn migrate_moves_a_key_over_the_network_11_16() {
 }
 
 #[test]
-fn migrate_says_how_it_failed_11_16() {
+fn migrate_reports_write_and_read_errors_11_16() {
     let mut cluster = plain();
     cluster.command(0, "SET {b} v");
     let refused = cluster.command(0, "MIGRATE 127.0.0.1 9999 {b} 0 100");
@@ -137,44 +137,44 @@ fn migrate_waits_twice_for_a_target_that_cannot_be_reached_11_16() {
 }
 
 #[test]
-fn what_is_published_at_one_node_is_heard_at_all_4_7() {
+fn publish_reaches_subscribers_on_other_nodes_4_7() {
     let mut cluster = plain();
     let listener = cluster.connect(5);
-    cluster.ask(listener, "SUBSCRIBE news");
+    cluster.call(listener, "SUBSCRIBE news");
     assert_eq!(cluster.command(0, "PUBLISH news hi"), Reply::Int(0));
-    let heard = Reply::Array(["message", "news", "hi"].map(Reply::bulk).to_vec());
-    assert_eq!(cluster.next(listener, Span::secs(1)), Some(ClientEvent::Reply(heard)));
+    let message = Reply::Array(["message", "news", "hi"].map(Reply::bulk).to_vec());
+    assert_eq!(cluster.next(listener, Span::secs(1)), Some(ClientEvent::Reply(message)));
 }
 
 #[test]
-fn a_dead_key_is_dead_at_the_replica_too() {
+fn expired_key_is_deleted_on_the_replica() {
     let mut cluster = plain();
     cluster.command(0, "SET {b} v PX 1000");
     cluster.run(Span::millis(100));
     let reader = cluster.connect(3);
-    cluster.ask(reader, "READONLY");
-    assert_eq!(cluster.ask(reader, "GET {b}"), Reply::bulk("v"));
+    cluster.call(reader, "READONLY");
+    assert_eq!(cluster.call(reader, "GET {b}"), Reply::bulk("v"));
     cluster.run(Span::secs(2));
-    assert_eq!(cluster.ask(reader, "GET {b}"), Reply::Nil);
-    assert_eq!(cluster.ask(reader, "DBSIZE"), Reply::Int(0), "the master should propagate the deletion");
+    assert_eq!(cluster.call(reader, "GET {b}"), Reply::Nil);
+    assert_eq!(cluster.call(reader, "DBSIZE"), Reply::Int(0), "the master should propagate the deletion");
 }
 
 #[test]
-fn a_replica_that_is_cut_off_can_be_told_not_to_answer() {
+fn disconnected_replica_can_refuse_to_serve_stale_data() {
     let mut cluster = plain();
     let client = cluster.connect(3);
-    cluster.ask(client, "CONFIG SET replica-serve-stale-data no");
-    cluster.ask(client, "READONLY");
-    assert_eq!(cluster.ask(client, "GET {b}"), Reply::Nil);
+    cluster.call(client, "CONFIG SET replica-serve-stale-data no");
+    cluster.call(client, "READONLY");
+    assert_eq!(cluster.call(client, "GET {b}"), Reply::Nil);
     cluster.world.kill(NodeNo(0)).unwrap();
     cluster.run(Span::millis(100));
     let refusal =
         "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
-    assert_eq!(cluster.ask(client, "GET {b}").error(), Some(refusal));
-    assert_eq!(cluster.ask(client, "PING").text(), Some("PONG"));
-    cluster.ask(client, "MULTI");
-    assert_eq!(cluster.ask(client, "DBSIZE").error(), Some(refusal));
-    assert!(cluster.ask(client, "EXEC").error().unwrap().starts_with("EXECABORT"));
+    assert_eq!(cluster.call(client, "GET {b}").error(), Some(refusal));
+    assert_eq!(cluster.call(client, "PING").text(), Some("PONG"));
+    cluster.call(client, "MULTI");
+    assert_eq!(cluster.call(client, "DBSIZE").error(), Some(refusal));
+    assert!(cluster.call(client, "EXEC").error().unwrap().starts_with("EXECABORT"));
 }
 
 /// Returns the recorded key commands in order, except those with quoted arguments. All their keys
@@ -191,17 +191,17 @@ fn changes() -> Vec<String> {
 }
 
 #[test]
-fn a_replica_has_the_same_keys_after_every_command_that_redis_was_asked() {
+fn replica_matches_master_after_recorded_commands() {
     let mut cluster = Plan { masters: 1, ..Plan::default() }.form();
     cluster.run(Span::secs(5));
     let (master, replica) = (cluster.connect(0), cluster.connect(1));
     let mut compared = 0;
     for (number, command) in changes().iter().enumerate() {
-        cluster.ask(master, command);
+        cluster.call(master, command);
         if number % 10 == 0 {
             cluster.run(Span::millis(5));
             let (own, other) =
-                (cluster.ask(master, "DEBUG DIGEST"), cluster.ask(replica, "DEBUG DIGEST"));
+                (cluster.call(master, "DEBUG DIGEST"), cluster.call(replica, "DEBUG DIGEST"));
             assert_eq!(own, other, "after `{command}`");
             compared += 1;
         }

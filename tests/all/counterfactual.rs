@@ -13,14 +13,14 @@ use redis_cluster_sim::world::{Fault, NodeNo};
 use crate::common;
 
 /// Step templates for the faults to inject.
-const BLOWS: [&str; 4] = ["kill {}", "pause {}", "partition {} | rest", "segfault {}"];
+const FAULT_STEPS: [&str; 4] = ["kill {}", "pause {}", "partition {} | rest", "segfault {}"];
 const NODES: u32 = 6;
 
 /// A fault that is injected `after + 1` seconds after the previous one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Blow {
+struct NodeFault {
     node: u32,
-    how: usize,
+    kind: usize,
     after: usize,
 }
 
@@ -28,11 +28,11 @@ struct Blow {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
     /// The first node marks the second as FAIL.
-    Failure(NodeNo, NodeNo),
+    MarkedFail(NodeNo, NodeNo),
     /// The first node is promoted to replace the second.
-    Succession(NodeNo, NodeNo),
+    Promotion(NodeNo, NodeNo),
     /// The node's cluster state changes to `fail`.
-    Refusal(NodeNo),
+    ClusterDown(NodeNo),
 }
 
 /// Maps each effect to the nodes whose faults are reported as its causes.
@@ -40,12 +40,12 @@ type Effects = BTreeMap<Effect, BTreeSet<u32>>;
 
 /// Returns the effects of injecting only the faults on the nodes in `kept`. The other faults are
 /// skipped without changing the timing.
-fn effects(blows: &[Blow], kept: &BTreeSet<u32>) -> Effects {
+fn effects(faults: &[NodeFault], kept: &BTreeSet<u32>) -> Effects {
     let mut steps = String::new();
-    for blow in blows {
-        steps.push_str(&format!("\"wait {}s\", ", 1 + blow.after));
-        if kept.contains(&blow.node) {
-            let step = BLOWS[blow.how].replace("{}", &(7000 + blow.node).to_string());
+    for fault in faults {
+        steps.push_str(&format!("\"wait {}s\", ", 1 + fault.after));
+        if kept.contains(&fault.node) {
+            let step = FAULT_STEPS[fault.kind].replace("{}", &(7000 + fault.node).to_string());
             steps.push_str(&format!("\"{step}\", "));
         }
     }
@@ -64,9 +64,9 @@ fn effects(blows: &[Blow], kept: &BTreeSet<u32>) -> Effects {
     for (at, turn) in story.turns.iter().enumerate() {
         let Act::Notice(node, notice) = turn.act else { continue };
         let effect = match notice {
-            Notice::Fail { about, .. } => Effect::Failure(node, story.node(about).unwrap()),
-            Notice::Promoted { over, .. } => Effect::Succession(node, story.node(over).unwrap()),
-            Notice::State { ok: false, .. } => Effect::Refusal(node),
+            Notice::Fail { about, .. } => Effect::MarkedFail(node, story.node(about).unwrap()),
+            Notice::Promoted { over, .. } => Effect::Promotion(node, story.node(over).unwrap()),
+            Notice::State { ok: false, .. } => Effect::ClusterDown(node),
             _ => continue,
         };
         let named = causes.all([at]).into_iter().filter_map(hit).collect();
@@ -77,66 +77,66 @@ fn effects(blows: &[Blow], kept: &BTreeSet<u32>) -> Effects {
 
 /// Generates schedules of faults on three distinct nodes, varying the order, the kinds of fault and
 /// the delays.
-fn plans() -> Vec<Vec<Blow>> {
-    let mut plans = Vec::new();
+fn schedules() -> Vec<Vec<NodeFault>> {
+    let mut schedules = Vec::new();
     for first in 0..NODES {
         for second in (0..NODES).filter(|&node| node != first) {
             let third = (first + second + 1) % NODES;
             if third != first && third != second {
-                let place = plans.len();
-                let blow = |(at, node): (usize, u32)| {
-                    let how = (place / 4_usize.pow(at as u32) + at) % BLOWS.len();
-                    Blow { node, how, after: (place + at) % 3 }
+                let index = schedules.len();
+                let fault = |(at, node): (usize, u32)| {
+                    let how = (index / 4_usize.pow(at as u32) + at) % FAULT_STEPS.len();
+                    NodeFault { node, kind: how, after: (index + at) % 3 }
                 };
-                plans.push([first, second, third].into_iter().enumerate().map(blow).collect());
+                schedules.push([first, second, third].into_iter().enumerate().map(fault).collect());
             }
         }
     }
-    plans
+    schedules
 }
 
 #[test]
-fn what_is_named_as_a_cause_has_mattered() {
-    let (enough, needed) = try_all(plans().into_iter().step_by(6));
+fn reported_causes_are_sufficient_and_necessary() {
+    let (enough, needed) = check_causes(schedules().into_iter().step_by(6));
     assert!(enough > 20 && needed > 10, "{enough} {needed}");
 }
 
 #[test]
 #[ignore = "many runs: cargo test --profile ci --test all counterfactual:: -- --ignored"]
-fn so_it_has_whichever_nodes_are_hit() {
-    let (enough, needed) = try_all(plans().into_iter());
+fn reported_causes_hold_for_all_schedules() {
+    let (enough, needed) = check_causes(schedules().into_iter());
     assert!(enough > 150 && needed > 100, "{enough} {needed}");
 }
 
 /// Reruns each schedule with only the reported causes, and then without each cause. Returns the
 /// number of sufficiency checks and necessity checks.
-fn try_all(plans: impl Iterator<Item = Vec<Blow>>) -> (usize, usize) {
-    let (mut enough, mut needed) = (0, 0);
-    for blows in plans {
-        let all: BTreeSet<u32> = blows.iter().map(|blow| blow.node).collect();
+fn check_causes(schedules: impl Iterator<Item = Vec<NodeFault>>) -> (usize, usize) {
+    let (mut sufficient, mut necessary) = (0, 0);
+    for faults in schedules {
+        let all: BTreeSet<u32> = faults.iter().map(|blow| blow.node).collect();
         let mut runs: BTreeMap<BTreeSet<u32>, Effects> = BTreeMap::new();
-        let whole = effects(&blows, &all);
+        let whole = effects(&faults, &all);
         let mut happens = |kept: BTreeSet<u32>, effect: &Effect| {
-            let run = runs.entry(kept).or_insert_with_key(|kept| effects(&blows, kept));
+            let run = runs.entry(kept).or_insert_with_key(|kept| effects(&faults, kept));
             run.contains_key(effect)
         };
         for (effect, named) in &whole {
             assert!(
                 happens(named.clone(), effect),
-                "{blows:?}: {named:?} should be sufficient for {effect:?}"
+                "{faults:?}: {named:?} should be sufficient for {effect:?}"
             );
-            enough += 1;
+            sufficient += 1;
             // The cluster can be down for several independent reasons, so no single cause is
             // necessary.
-            if !matches!(effect, Effect::Refusal(_)) {
+            if !matches!(effect, Effect::ClusterDown(_)) {
                 for one in named {
                     let others: BTreeSet<u32> =
                         all.iter().copied().filter(|it| it != one).collect();
-                    assert!(!happens(others, effect), "{blows:?}: {effect:?} without {one}");
-                    needed += 1;
+                    assert!(!happens(others, effect), "{faults:?}: {effect:?} without {one}");
+                    necessary += 1;
                 }
             }
         }
     }
-    (enough, needed)
+    (sufficient, necessary)
 }

@@ -1,7 +1,7 @@
 //! Compares the time to detect a crash, and to clear FAIL afterwards, with real clusters. One of
 //! three masters crashes with DEBUG SEGFAULT and is restarted after a short, medium or long delay.
 
-use crate::bands::{Real, describe, misfits, on_one_host, sweep};
+use crate::bands::{Real, describe, mismatches, on_one_host, sweep};
 use redis_cluster_sim::sweep::{Distribution, Results};
 
 /// Measurements of real clusters, by node timeout and quantity.
@@ -72,11 +72,11 @@ fn assert_like_real(timeout: u64) {
     // The pooled real figures mix the three restart delays, so mix the simulated runs in the same
     // proportions.
     let total: usize = sweeps.iter().map(|(_, runs, _)| runs).sum();
-    let mut wrong = Vec::new();
-    let mut compare = |name: &str, ours: Distribution| {
+    let mut failures = Vec::new();
+    let mut compare = |name: &str, simulated: Distribution| {
         let Some(real) = real(timeout, name) else { return };
-        println!("{timeout} {}", describe(name, &ours, real));
-        wrong.extend(misfits(&ours, real).into_iter().map(|misfit| format!("{name}: {misfit}")));
+        println!("{timeout} {}", describe(name, &simulated, real));
+        failures.extend(mismatches(&simulated, real).into_iter().map(|misfit| format!("{name}: {misfit}")));
     };
     for (number, (name, _)) in MEASURES.iter().enumerate() {
         let share = |(_, runs, results): &(&str, usize, Results)| {
@@ -88,29 +88,29 @@ fn assert_like_real(timeout: u64) {
             compare(&format!("{class}-{name}"), results.distribution(number));
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(failures.is_empty(), "{failures:#?}");
 }
 
 #[test]
 #[ignore = "simulates 1,000 crashes; use a release build"]
-fn a_crash_is_noticed_and_forgotten_as_by_real_nodes_with_a_timeout_of_1_s() {
+fn detection_times_match_real_with_1s_timeout() {
     assert_like_real(1_000);
 }
 
 #[test]
 #[ignore = "simulates 1,000 crashes; use a release build"]
-fn a_crash_is_noticed_and_forgotten_as_by_real_nodes_with_a_timeout_of_3_s() {
+fn detection_times_match_real_with_3s_timeout() {
     assert_like_real(3_000);
 }
 
 #[test]
 #[ignore = "simulates 1,000 crashes; use a release build"]
-fn a_crash_is_noticed_and_forgotten_as_by_real_nodes_with_a_timeout_of_5_s() {
+fn detection_times_match_real_with_5s_timeout() {
     assert_like_real(5_000);
 }
 
 #[test]
 #[ignore = "simulates 1,000 crashes; use a release build"]
-fn a_crash_is_noticed_and_forgotten_as_by_real_nodes_with_a_timeout_of_15_s() {
+fn detection_times_match_real_with_15s_timeout() {
     assert_like_real(15_000);
 }

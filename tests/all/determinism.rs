@@ -23,7 +23,7 @@ fn fingerprint(summary: &Summary) -> String {
 }
 
 #[test]
-fn a_run_repeats_itself_in_this_process_and_in_another() {
+fn runs_are_identical_within_and_across_processes() {
     for name in SCENARIOS {
         let plan = common::load(name, &[]);
         let (text, summary) = common::run_within(Width::default(), &plan);
@@ -42,7 +42,7 @@ fn a_run_repeats_itself_in_this_process_and_in_another() {
 }
 
 #[test]
-fn looking_at_a_run_does_not_change_it() {
+fn output_options_do_not_change_the_fingerprint() {
     let name = SCENARIOS[0];
     let (_, summary) = common::run(&common::load(name, &[]));
     for options in [vec!["--quiet"], vec!["--log", "all"], vec!["--format", "json"]] {
@@ -58,7 +58,7 @@ fn looking_at_a_run_does_not_change_it() {
 }
 
 /// Runs a crash-and-restart scenario whose expectations do not depend on timing.
-fn ends_with(seed: u64) -> (String, Summary) {
+fn crash_and_restart(seed: u64) -> (String, Summary) {
     let text = r#"
         [config]
         cluster-node-timeout = 3000
@@ -86,8 +86,8 @@ fn ends_with(seed: u64) -> (String, Summary) {
 }
 
 #[test]
-fn another_seed_gives_other_timings_and_the_same_end() {
-    let runs: Vec<(String, Summary)> = (1..=5).map(ends_with).collect();
+fn different_seeds_change_timings_but_not_the_outcome() {
+    let runs: Vec<(String, Summary)> = (1..=5).map(crash_and_restart).collect();
     let mut fingerprints: Vec<String> =
         runs.iter().map(|(_, summary)| fingerprint(summary)).collect();
     fingerprints.sort();

@@ -86,13 +86,13 @@ fn every_step_and_condition_is_described() {
         let forms = [format!("`{verb} "), format!("`{verb}`")];
         assert!(forms.iter().any(|form| SCENARIO.contains(form)), "{verb}");
     }
-    for word in condition::OPENINGS.iter().chain(&condition::PREDICATES) {
+    for word in condition::CONDITION_KEYWORDS.iter().chain(&condition::PREDICATES) {
         assert!(
             SCENARIO.contains(&format!(" {word}")) || SCENARIO.contains(&format!("`{word}")),
             "{word}"
         );
     }
-    for (view, _) in condition::SIGHTS {
+    for (view, _) in condition::PEER_STATUSES {
         assert!(SCENARIO.contains(&format!("`{view}`")), "{view}");
     }
 }

@@ -7,7 +7,7 @@ use redis_cluster_sim::world::{ClientEvent, NodeNo, ProcessStatus};
 
 /// Returns a cluster of three masters (0, 1, 2) with synced replicas (3, 4, 5) and a node timeout
 /// of 2 s.
-fn calm() -> Cluster {
+fn settled_cluster() -> Cluster {
     let mut cluster = Plan::default().form();
     cluster.run(Span::secs(15));
     cluster
@@ -23,39 +23,39 @@ fn assert_between(what: &str, at: Option<Time>, since: Time, low: u64, high: u64
 }
 
 #[test]
-fn a_dead_master_is_replaced_by_its_replica_and_comes_back_as_one() {
-    let mut cluster = calm();
+fn dead_master_is_replaced_and_rejoins_as_a_replica() {
+    let mut cluster = settled_cluster();
     assert_eq!(cluster.command(0, &format!("SET {KEY} before")), Reply::ok());
     cluster.run(Span::millis(500));
     let killed = cluster.world.now();
     cluster.world.kill(NodeNo(0)).unwrap();
     cluster.run(Span::secs(6));
-    let won = cluster.said(3, killed, "Failover election won");
+    let won = cluster.logged_at(3, killed, "Failover election won");
     assert_between("promotion", won, killed, 2_500, 5_300);
     assert_eq!(cluster.command(3, &format!("GET {KEY}")), Reply::bulk("before"));
     let restarted = cluster.world.now();
     cluster.world.start(NodeNo(0)).unwrap();
     cluster.run(Span::secs(3));
-    let change = cluster.said(0, restarted, "Configuration change detected.");
+    let change = cluster.logged_at(0, restarted, "Configuration change detected.");
     assert_between("demotion", change, restarted, 1, 150);
     assert!(
-        cluster.said(0, restarted, "Full resync from master").is_some(),
+        cluster.logged_at(0, restarted, "Full resync from master").is_some(),
         "the restarted master should need a full resync"
     );
     assert_eq!(cluster.info(0, "master_link_status"), "up");
     let cleared = "master without slots is reachable again.";
-    assert!((1..6).any(|node| cluster.said(node, restarted, cleared).is_some()), "trap 15.39");
+    assert!((1..6).any(|node| cluster.logged_at(node, restarted, cleared).is_some()), "trap 15.39");
     let reader = cluster.connect(0);
-    assert_eq!(cluster.ask(reader, "READONLY"), Reply::ok());
-    assert_eq!(cluster.ask(reader, &format!("GET {KEY}")), Reply::bulk("before"));
+    assert_eq!(cluster.call(reader, "READONLY"), Reply::ok());
+    assert_eq!(cluster.call(reader, &format!("GET {KEY}")), Reply::bulk("before"));
 }
 
 #[test]
 fn a_manual_failover_loses_nothing_and_blocks_writes_for_ten_seconds_15_13() {
-    let mut cluster = calm();
+    let mut cluster = settled_cluster();
     let slow = cluster.connect(0);
     let reader = cluster.connect(0);
-    assert_eq!(cluster.ask(slow, &format!("SET {KEY} before")), Reply::ok());
+    assert_eq!(cluster.call(slow, &format!("SET {KEY} before")), Reply::ok());
     // Pause the voters to stall the failover, so that a write reaches the master while it has
     // paused its clients but still owns the slot.
     let start = cluster.world.now();
@@ -63,20 +63,20 @@ fn a_manual_failover_loses_nothing_and_blocks_writes_for_ten_seconds_15_13() {
     cluster.world.pause(NodeNo(2)).unwrap();
     assert_eq!(cluster.command(3, "CLUSTER FAILOVER"), Reply::ok());
     cluster.run(Span::millis(20));
-    let paused_at = cluster.said(0, start, "Manual failover requested by replica").unwrap();
+    let paused_at = cluster.logged_at(0, start, "Manual failover requested by replica").unwrap();
     cluster.send(slow, &format!("SET {KEY} during"));
     cluster.run(Span::millis(20));
     assert_eq!(cluster.world.client_take(slow), None, "the write should be blocked");
-    assert_eq!(cluster.ask(reader, &format!("GET {KEY}")), Reply::bulk("before"), "reads should work");
+    assert_eq!(cluster.call(reader, &format!("GET {KEY}")), Reply::bulk("before"), "reads should work");
     cluster.world.resume(NodeNo(1)).unwrap();
     cluster.world.resume(NodeNo(2)).unwrap();
     cluster.run(Span::millis(400));
-    assert!(cluster.said(3, start, "Failover election won").is_some());
+    assert!(cluster.logged_at(3, start, "Failover election won").is_some());
     assert_eq!(cluster.info(0, "role"), "slave");
     let moved = Reply::Error("MOVED 0 127.0.0.1:7003".to_owned());
     let late = cluster.connect(0);
-    assert_eq!(cluster.ask(late, &format!("SET {KEY} after")), moved, "expected a redirect");
-    assert_eq!(cluster.ask(reader, "PING"), Reply::Status("PONG".to_owned()));
+    assert_eq!(cluster.call(late, &format!("SET {KEY} after")), moved, "expected a redirect");
+    assert_eq!(cluster.call(reader, "PING"), Reply::Status("PONG".to_owned()));
     match cluster.next(slow, Span::secs(20)) {
         Some(ClientEvent::Reply(reply)) if reply == moved => {
             let waited = cluster.world.now().since(paused_at).as_millis();
@@ -88,33 +88,33 @@ fn a_manual_failover_loses_nothing_and_blocks_writes_for_ten_seconds_15_13() {
 
 #[test]
 fn a_partial_resync_is_enough_after_a_manual_failover_15_26() {
-    let mut cluster = calm();
+    let mut cluster = settled_cluster();
     let start = cluster.world.now();
     cluster.command(3, "CLUSTER FAILOVER");
     cluster.run(Span::secs(2));
     let partial = "Partial resynchronization request from 127.0.0.1:7000 accepted. Sending 0 bytes";
-    assert!(cluster.said(3, start, partial).is_some());
-    assert!(cluster.said(0, start, "Successful partial resynchronization").is_some());
+    assert!(cluster.logged_at(3, start, partial).is_some());
+    assert!(cluster.logged_at(0, start, "Successful partial resynchronization").is_some());
     assert_eq!(cluster.info(0, "master_replid"), cluster.info(3, "master_replid"));
     assert_eq!(cluster.info(0, "master_repl_offset"), cluster.info(3, "master_repl_offset"));
 }
 
 #[test]
-fn force_does_without_the_master_15_31() {
-    let mut cluster = calm();
+fn force_failover_does_not_need_the_master_15_31() {
+    let mut cluster = settled_cluster();
     cluster.world.pause(NodeNo(0)).unwrap();
     let start = cluster.world.now();
     assert_eq!(cluster.command(3, "CLUSTER FAILOVER FORCE"), Reply::ok());
     cluster.run(Span::millis(300));
-    let began = cluster.said(3, start, "Starting a failover election");
+    let began = cluster.logged_at(3, start, "Starting a failover election");
     assert_between("the election", began, start, 0, 102);
     assert!(cluster.serves(3));
-    assert!(cluster.said(0, start, "Failover auth granted").is_none(), "the paused master should not vote");
+    assert!(cluster.logged_at(0, start, "Failover auth granted").is_none(), "the paused master should not vote");
 }
 
 #[test]
-fn takeover_does_without_a_majority_15_31() {
-    let mut cluster = calm();
+fn takeover_does_not_need_a_majority_15_31() {
+    let mut cluster = settled_cluster();
     for node in [0, 1, 2] {
         cluster.world.kill(NodeNo(node)).unwrap();
     }
@@ -130,7 +130,7 @@ fn takeover_does_without_a_majority_15_31() {
 }
 
 #[test]
-fn two_masters_of_five_at_once_are_both_replaced() {
+fn two_of_five_masters_failing_together_are_both_replaced() {
     let mut cluster = Plan { masters: 5, ..Plan::default() }.form();
     cluster.run(Span::secs(15));
     let killed = cluster.world.now();
@@ -147,8 +147,8 @@ fn two_masters_of_five_at_once_are_both_replaced() {
 }
 
 #[test]
-fn a_shard_that_lost_its_master_and_its_replica_stays_down_until_the_master_is_back() {
-    let mut cluster = calm();
+fn shard_without_master_and_replica_stays_down_until_the_master_returns() {
+    let mut cluster = settled_cluster();
     cluster.command(0, &format!("SET {KEY} value"));
     cluster.run(Span::millis(500));
     let down = cluster.world.now();
@@ -163,7 +163,7 @@ fn a_shard_that_lost_its_master_and_its_replica_stays_down_until_the_master_is_b
     cluster.run(Span::secs(14));
     assert!(!cluster.serves(3), "trap 15.14");
     let why = "Currently unable to failover: Disconnected from master for longer than allowed.";
-    assert!(cluster.said(3, down, why).is_some());
+    assert!(cluster.logged_at(3, down, why).is_some());
     cluster.world.start(NodeNo(0)).unwrap();
     cluster.run(Span::secs(12));
     assert!(cluster.serves(0));
@@ -182,20 +182,20 @@ fn a_replica_migrates_to_a_master_that_lost_its_last_one() {
     cluster.world.kill(NodeNo(8)).unwrap();
     cluster.run(Span::secs(20));
     let migrated: Vec<u32> = (0..9)
-        .filter(|&node| cluster.said(node, killed, "Migrating to orphaned master").is_some())
+        .filter(|&node| cluster.logged_at(node, killed, "Migrating to orphaned master").is_some())
         .collect();
     let [migrant] = migrated[..] else { panic!("{migrated:?}") };
     assert!([4, 5, 7].contains(&migrant), "{migrant} is not a replica of the master with the most replicas");
     assert_eq!(cluster.info(migrant, "master_port"), "7002");
     assert_eq!(cluster.info(migrant, "master_link_status"), "up");
-    let failed = (0..8).filter_map(|node| cluster.said(node, killed, "as failing")).min();
-    let moved = cluster.said(migrant, killed, "Migrating to orphaned master");
+    let failed = (0..8).filter_map(|node| cluster.logged_at(node, killed, "as failing")).min();
+    let moved = cluster.logged_at(migrant, killed, "Migrating to orphaned master");
     assert_between("the migration", moved, failed.unwrap(), 5_000, 5_250);
 }
 
 #[test]
-fn a_replica_that_was_shut_down_goes_on_from_its_file_a8() {
-    let mut cluster = calm();
+fn restarted_replica_resyncs_partially_from_its_rdb_a8() {
+    let mut cluster = settled_cluster();
     cluster.command(0, &format!("SET {KEY} before"));
     cluster.run(Span::secs(1));
     cluster.world.terminate(NodeNo(3)).unwrap();
@@ -204,57 +204,57 @@ fn a_replica_that_was_shut_down_goes_on_from_its_file_a8() {
     let start = cluster.world.now();
     cluster.world.start(NodeNo(3)).unwrap();
     cluster.run(Span::secs(2));
-    assert!(cluster.said(3, start, "DB loaded from disk").is_some());
-    assert!(cluster.said(3, start, "Successful partial resynchronization").is_some());
+    assert!(cluster.logged_at(3, start, "DB loaded from disk").is_some());
+    assert!(cluster.logged_at(3, start, "Successful partial resynchronization").is_some());
     let reader = cluster.connect(3);
-    cluster.ask(reader, "READONLY");
-    assert_eq!(cluster.ask(reader, &format!("GET {KEY}")), Reply::bulk("meanwhile"));
+    cluster.call(reader, "READONLY");
+    assert_eq!(cluster.call(reader, &format!("GET {KEY}")), Reply::bulk("meanwhile"));
 }
 
 #[test]
-fn a_partitioned_master_steps_down_when_it_is_reached_again_15_26() {
-    let mut cluster = calm();
+fn partitioned_master_steps_down_after_the_heal_15_26() {
+    let mut cluster = settled_cluster();
     let start = cluster.world.now();
     cluster.world.partition(&[vec![NodeNo(0)]]);
     cluster.run(Span::secs(14));
     assert!(cluster.serves(3));
-    assert!(cluster.said(0, start, "Cluster state changed: fail").is_some(), "master 0 is in the minority");
+    assert!(cluster.logged_at(0, start, "Cluster state changed: fail").is_some(), "master 0 is in the minority");
     let healed = cluster.world.now();
     cluster.world.heal();
     cluster.run(Span::secs(15));
-    assert!(cluster.said(0, healed, "Configuration change detected.").is_some());
+    assert!(cluster.logged_at(0, healed, "Configuration change detected.").is_some());
     assert_eq!(cluster.info(0, "role"), "slave");
     assert_eq!(cluster.info(0, "master_link_status"), "up");
     let refused = "Requested offset for second ID was";
-    assert!(cluster.said(3, healed, refused).is_some(), "replication pings should have advanced the old master's offset");
+    assert!(cluster.logged_at(3, healed, refused).is_some(), "replication pings should have advanced the old master's offset");
 }
 
 #[test]
 fn an_acknowledged_write_with_wait_survives_the_failover() {
-    let mut cluster = calm();
+    let mut cluster = settled_cluster();
     let client = cluster.connect(0);
-    assert_eq!(cluster.ask(client, &format!("SET {KEY} precious")), Reply::ok());
-    assert_eq!(cluster.ask(client, "WAIT 1 1000"), Reply::Int(1));
+    assert_eq!(cluster.call(client, &format!("SET {KEY} precious")), Reply::ok());
+    assert_eq!(cluster.call(client, "WAIT 1 1000"), Reply::Int(1));
     cluster.world.kill(NodeNo(0)).unwrap();
     cluster.run(Span::secs(6));
     assert_eq!(cluster.command(3, &format!("GET {KEY}")), Reply::bulk("precious"));
 }
 
 #[test]
-fn wait_gives_up_after_its_time_and_says_how_many_there_were() {
-    let mut cluster = calm();
+fn wait_times_out_and_returns_the_ack_count() {
+    let mut cluster = settled_cluster();
     cluster.world.pause(NodeNo(3)).unwrap();
     let client = cluster.connect(0);
-    cluster.ask(client, &format!("SET {KEY} value"));
+    cluster.call(client, &format!("SET {KEY} value"));
     let start = cluster.world.now();
-    assert_eq!(cluster.ask(client, "WAIT 1 500"), Reply::Int(0));
+    assert_eq!(cluster.call(client, "WAIT 1 500"), Reply::Int(0));
     let waited = cluster.world.now().since(start).as_millis();
     assert!((500..=610).contains(&waited), "{waited} ms");
 }
 
 #[test]
 fn without_enough_good_replicas_writes_are_refused() {
-    let mut cluster = calm();
+    let mut cluster = settled_cluster();
     cluster.command(0, "CONFIG SET min-replicas-to-write 1");
     cluster.run(Span::secs(2));
     assert_eq!(cluster.command(0, &format!("SET {KEY} value")), Reply::ok());
@@ -267,25 +267,25 @@ fn without_enough_good_replicas_writes_are_refused() {
 }
 
 #[test]
-fn replicas_serve_reads_only_to_clients_that_asked_for_it_11_7() {
-    let mut cluster = calm();
+fn replicas_serve_reads_only_after_readonly_11_7() {
+    let mut cluster = settled_cluster();
     cluster.command(0, &format!("SET {KEY} value"));
     cluster.run(Span::millis(100));
     let client = cluster.connect(3);
     let moved = Reply::Error("MOVED 0 127.0.0.1:7000".to_owned());
-    assert_eq!(cluster.ask(client, &format!("GET {KEY}")), moved);
-    cluster.ask(client, "READONLY");
-    assert_eq!(cluster.ask(client, &format!("GET {KEY}")), Reply::bulk("value"));
-    assert_eq!(cluster.ask(client, &format!("SET {KEY} x")), moved, "writes go to the master");
+    assert_eq!(cluster.call(client, &format!("GET {KEY}")), moved);
+    cluster.call(client, "READONLY");
+    assert_eq!(cluster.call(client, &format!("GET {KEY}")), Reply::bulk("value"));
+    assert_eq!(cluster.call(client, &format!("SET {KEY} x")), moved, "writes go to the master");
     assert_eq!(
-        cluster.ask(client, "FLUSHALL").error(),
+        cluster.call(client, "FLUSHALL").error(),
         Some("READONLY You can't write against a read only replica.")
     );
 }
 
 #[test]
-fn keys_expire_on_replicas_when_the_master_says_so_a3() {
-    let mut cluster = calm();
+fn master_propagates_expiry_to_replicas_a3() {
+    let mut cluster = settled_cluster();
     cluster.command(0, &format!("SET {KEY} value PX 300"));
     cluster.run(Span::millis(100));
     assert_eq!(cluster.command(3, "DBSIZE"), Reply::Int(1));
@@ -296,28 +296,28 @@ fn keys_expire_on_replicas_when_the_master_says_so_a3() {
 
 #[test]
 fn a_transaction_reaches_the_replica_as_a_whole() {
-    let mut cluster = calm();
+    let mut cluster = settled_cluster();
     let offset =
         |cluster: &mut Cluster| -> u64 { cluster.info(0, "master_repl_offset").parse().unwrap() };
     cluster.command(0, &format!("SET {KEY} 1"));
     let before = offset(&mut cluster);
     let client = cluster.connect(0);
     for words in ["MULTI", &format!("INCR {KEY}"), &format!("GET {KEY}"), &format!("INCR {KEY}")] {
-        cluster.ask(client, words);
+        cluster.call(client, words);
     }
-    cluster.ask(client, "EXEC");
+    cluster.call(client, "EXEC");
     let incr = format!("*2\r\n$4\r\nINCR\r\n${}\r\n{KEY}\r\n", KEY.len()).len() as u64;
     assert_eq!(offset(&mut cluster) - before, 15 + 2 * incr + 14, "MULTI, two INCRs, EXEC");
     cluster.run(Span::millis(100));
     assert_eq!(offset(&mut cluster).to_string(), cluster.info(3, "slave_repl_offset"));
     let reader = cluster.connect(3);
-    cluster.ask(reader, "READONLY");
-    assert_eq!(cluster.ask(reader, &format!("GET {KEY}")), Reply::bulk("3"));
+    cluster.call(reader, "READONLY");
+    assert_eq!(cluster.call(reader, &format!("GET {KEY}")), Reply::bulk("3"));
 }
 
 #[test]
-fn a_replica_that_was_told_to_follow_somebody_else_has_the_others_keys() {
-    let mut cluster = calm();
+fn cluster_replicate_loads_the_keys_of_the_new_master() {
+    let mut cluster = settled_cluster();
     cluster.command(0, &format!("SET {KEY} value"));
     let reply = cluster.command(0, "CLUSTER MYID");
     let id = reply.text().unwrap();
@@ -330,8 +330,8 @@ fn a_replica_that_was_told_to_follow_somebody_else_has_the_others_keys() {
 }
 
 #[test]
-fn a_replica_that_loads_a_large_data_set_looks_up_only_now_and_then_15_37() {
-    let mut cluster = calm();
+fn loading_replica_serves_clients_only_between_chunks_15_37() {
+    let mut cluster = settled_cluster();
     let megabyte = "x".repeat(1 << 20);
     for number in 0..40 {
         assert_eq!(cluster.command(0, &format!("SET {KEY}{number} {megabyte}")), Reply::ok());
@@ -341,7 +341,7 @@ fn a_replica_that_loads_a_large_data_set_looks_up_only_now_and_then_15_37() {
     let start = cluster.world.now();
     cluster.command(5, &format!("CLUSTER REPLICATE {}", reply.text().unwrap()));
     cluster.run_until(Span::secs(5), |cluster| {
-        cluster.said(5, start, "MASTER <-> REPLICA sync: Loading DB in memory").is_some()
+        cluster.logged_at(5, start, "MASTER <-> REPLICA sync: Loading DB in memory").is_some()
     });
     let loading = cluster.world.now();
     assert_eq!(cluster.world.status(NodeNo(5)), ProcessStatus::Blocked);
@@ -359,7 +359,7 @@ fn a_replica_that_loads_a_large_data_set_looks_up_only_now_and_then_15_37() {
     let others = cluster.world.stats().ticks - ticks;
     assert!((9..=11).contains(&others), "only five of the six nodes should run their cron: {others} ticks");
     cluster.run(Span::secs(1));
-    let done = cluster.said(5, start, "MASTER <-> REPLICA sync: Finished with success");
+    let done = cluster.logged_at(5, start, "MASTER <-> REPLICA sync: Finished with success");
     assert_between("the end of loading", done, loading, 400, 430);
     assert_eq!(cluster.command(5, "DBSIZE"), Reply::Int(40));
 }
@@ -374,7 +374,7 @@ fn closed_links_deliver_old_pings_after_a_heal_15_25() {
     let healed = cluster.world.now();
     cluster.world.heal();
     cluster.run(Span::secs(30));
-    let demoted = cluster.said(0, healed, "Configuration change detected.").unwrap();
+    let demoted = cluster.logged_at(0, healed, "Configuration change detected.").unwrap();
     let seen = cluster.seen.borrow();
     let late = demoted + Span::millis(500);
     let stale = seen
@@ -386,7 +386,7 @@ fn closed_links_deliver_old_pings_after_a_heal_15_25() {
 
 #[test]
 fn a_migrated_key_leaves_the_replicas_of_its_old_master_11_16() {
-    let mut cluster = calm();
+    let mut cluster = settled_cluster();
     cluster.command(0, &format!("SET {KEY} value"));
     cluster.run(Span::millis(100));
     assert_eq!(cluster.command(3, "DBSIZE"), Reply::Int(1));
@@ -405,10 +405,10 @@ fn a_migrated_key_leaves_the_replicas_of_its_old_master_11_16() {
 }
 
 #[test]
-fn clients_that_wait_are_sent_away_when_their_master_becomes_a_replica_11_13() {
-    let mut cluster = calm();
+fn blocked_clients_are_disconnected_on_demotion_11_13() {
+    let mut cluster = settled_cluster();
     let client = cluster.connect(0);
-    cluster.ask(client, &format!("SET {KEY} value"));
+    cluster.call(client, &format!("SET {KEY} value"));
     cluster.send(client, "WAIT 2 0");
     cluster.run(Span::millis(200));
     assert_eq!(cluster.world.client_take(client), None, "there is only one replica");
@@ -421,12 +421,12 @@ fn clients_that_wait_are_sent_away_when_their_master_becomes_a_replica_11_13() {
 }
 
 #[test]
-fn a_client_may_say_what_replicas_say() {
-    let mut cluster = calm();
+fn clients_can_send_replication_commands() {
+    let mut cluster = settled_cluster();
     let client = cluster.connect(0);
-    assert_eq!(cluster.ask(client, "REPLCONF listening-port 7 capa eof"), Reply::ok());
+    assert_eq!(cluster.call(client, "REPLCONF listening-port 7 capa eof"), Reply::ok());
     assert_eq!(
-        cluster.ask(client, "REPLCONF nonsense 1").error(),
+        cluster.call(client, "REPLCONF nonsense 1").error(),
         Some("ERR Unrecognized REPLCONF option: nonsense")
     );
     cluster.send(client, "REPLCONF ACK 0");

@@ -136,12 +136,12 @@ fn virtual_logs(cluster: &Cluster) -> Vec<Log> {
 }
 
 /// Creates standalone nodes with the same IDs as the nodes in a recording.
-fn apart(real: &[Log], configure: fn(&mut Config)) -> Cluster {
+fn standalone_nodes(real: &[Log], configure: fn(&mut Config)) -> Cluster {
     let ids: Vec<NodeId> = real
         .iter()
         .map(|log| log.iter().find_map(|(_, text)| new_id(text)).unwrap().parse().unwrap())
         .collect();
-    Plan { configure, ..Plan::default() }.apart(&ids)
+    Plan { configure, ..Plan::default() }.unjoined(&ids)
 }
 
 /// Extracts the node ID from the line that a node logs on its first start.
@@ -192,26 +192,26 @@ fn write_keys(cluster: &mut Cluster) {
 }
 
 #[track_caller]
-fn assert_same(ours: &[Log], real: &[Log]) {
-    let (ours, mut real) = (masked(ours), masked(real));
-    for (node, (ours, real)) in ours.iter().zip(&mut real).enumerate() {
+fn assert_same(simulated: &[Log], real: &[Log]) {
+    let (simulated, mut real) = (masked(simulated), masked(real));
+    for (node, (simulated, real)) in simulated.iter().zip(&mut real).enumerate() {
         // Drop the trailing lines caused by shutting down the real cluster.
-        real.truncate(real.iter().rposition(|line| !is_farewell(line)).map_or(0, |at| at + 1));
-        for (number, (ours, real)) in ours.iter().zip(real.iter()).enumerate() {
-            assert_eq!(ours, real, "line {number} of node {node}");
+        real.truncate(real.iter().rposition(|line| !is_teardown_line(line)).map_or(0, |at| at + 1));
+        for (number, (simulated, real)) in simulated.iter().zip(real.iter()).enumerate() {
+            assert_eq!(simulated, real, "line {number} of node {node}");
         }
-        assert_eq!(ours.len(), real.len(), "lines of node {node}: {ours:#?}");
+        assert_eq!(simulated.len(), real.len(), "lines of node {node}: {simulated:#?}");
     }
 }
 
-fn is_farewell(line: &str) -> bool {
+fn is_teardown_line(line: &str) -> bool {
     line == "S Caching the disconnected master state."
 }
 
 #[test]
 fn a_killed_master_and_manual_failovers_are_logged_as_by_real_nodes() {
     let real = recorded("failover-kill-restart-manual", 6);
-    let mut cluster = apart(&real, |config| {
+    let mut cluster = standalone_nodes(&real, |config| {
         config.save.clear();
         config.port += 20_100;
     });
@@ -246,7 +246,7 @@ fn a_killed_master_and_manual_failovers_are_logged_as_by_real_nodes() {
 #[test]
 fn a_migration_and_a_forced_failover_are_logged_as_by_real_nodes() {
     let real = recorded("failover-migration-aof", 7);
-    let mut cluster = apart(&real, |config| {
+    let mut cluster = standalone_nodes(&real, |config| {
         config.save.clear();
         config.appendonly = config.port != 7_006;
         config.port += 20_200;

@@ -1,7 +1,7 @@
 //! Compares the distribution of failover times with real clusters on one host. The main case kills
 //! one of three masters with SIGKILL; the others vary the cluster and the fault.
 
-use crate::bands::{Real, describe, misfits, on_one_host, sweep};
+use crate::bands::{Real, describe, mismatches, on_one_host, sweep};
 use redis_cluster_sim::sweep::Distribution;
 use redis_cluster_sim::time::Span;
 
@@ -35,20 +35,20 @@ fn assert_like_real(node_timeout: u64, real: [(u64, u64, u64, u64); 4]) {
         }
     }
     let names = ["PFAIL", "FAIL", "promoted", "ok"];
-    let mut wrong = Vec::new();
+    let mut failures = Vec::new();
     for ((name, times), (min, median, p90, max)) in names.iter().zip(times).zip(real) {
         assert_eq!(times.len() as u64, 6 * SEEDS, "every cluster should recover");
-        let ours: Distribution = times.into_iter().collect();
+        let simulated: Distribution = times.into_iter().collect();
         let real = Real { min, median, p90, max, runs: None };
-        println!("{}", describe(name, &ours, real));
-        wrong.extend(misfits(&ours, real).into_iter().map(|misfit| format!("{name}: {misfit}")));
+        println!("{}", describe(name, &simulated, real));
+        failures.extend(mismatches(&simulated, real).into_iter().map(|misfit| format!("{name}: {misfit}")));
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(failures.is_empty(), "{failures:#?}");
 }
 
 #[test]
 #[ignore = "simulates 1,000 failovers; use a release build"]
-fn a_failover_takes_as_long_as_a_real_one_with_a_timeout_of_2_s() {
+fn failover_times_match_real_with_2s_timeout() {
     assert_like_real(
         2_000,
         [
@@ -62,7 +62,7 @@ fn a_failover_takes_as_long_as_a_real_one_with_a_timeout_of_2_s() {
 
 #[test]
 #[ignore = "simulates 1,000 failovers; use a release build"]
-fn a_failover_takes_as_long_as_a_real_one_with_a_timeout_of_500_ms() {
+fn failover_times_match_real_with_500ms_timeout() {
     assert_like_real(
         500,
         [
@@ -162,23 +162,23 @@ impl Case {
         assert!(!known.is_empty(), "no real measurements for {}", self.name);
         let measures: Vec<&str> = known.iter().map(|(_, measure, _)| measure.as_str()).collect();
         let results = sweep(&self.scenario(), &measures, 0, self.clusters);
-        let mut wrong = Vec::new();
+        let mut failures = Vec::new();
         for (number, (column, _, real)) in known.iter().enumerate() {
             let at = |per_cent| real.percentile(per_cent).unwrap().as_millis();
             let [min, median, p90, max] = [0, 50, 90, 100].map(at);
             let real = Real { min, median, p90, max, runs: Some(real.count() as u32) };
-            let ours = results.distribution(number);
-            println!("{} {}", self.name, describe(column, &ours, real));
-            let misfits = misfits(&ours, real);
-            wrong.extend(misfits.into_iter().map(|misfit| format!("{column}: {misfit}")));
+            let simulated = results.distribution(number);
+            println!("{} {}", self.name, describe(column, &simulated, real));
+            let misfits = mismatches(&simulated, real);
+            failures.extend(misfits.into_iter().map(|misfit| format!("{column}: {misfit}")));
         }
-        assert!(wrong.is_empty(), "{wrong:#?}");
+        assert!(failures.is_empty(), "{failures:#?}");
     }
 }
 
 #[test]
 #[ignore = "simulates 3,000 failovers; use a release build"]
-fn five_masters_notice_and_replace_a_dead_one_as_fast_as_real_ones() {
+fn failover_times_match_real_with_five_masters() {
     Case {
         name: "one-of-five",
         node_timeout: 1_000,
@@ -194,7 +194,7 @@ fn five_masters_notice_and_replace_a_dead_one_as_fast_as_real_ones() {
 
 #[test]
 #[ignore = "simulates 300 failovers; use a release build"]
-fn seven_masters_notice_and_replace_a_dead_one_as_fast_as_real_ones() {
+fn failover_times_match_real_with_seven_masters() {
     Case {
         name: "one-of-seven",
         node_timeout: 5_000,
@@ -210,7 +210,7 @@ fn seven_masters_notice_and_replace_a_dead_one_as_fast_as_real_ones() {
 
 #[test]
 #[ignore = "simulates 300 failovers; use a release build"]
-fn the_first_of_two_replicas_takes_over_as_soon_as_a_real_one() {
+fn failover_times_match_real_with_two_replicas() {
     Case {
         name: "two-replicas",
         node_timeout: 1_500,
@@ -227,7 +227,7 @@ fn the_first_of_two_replicas_takes_over_as_soon_as_a_real_one() {
 
 #[test]
 #[ignore = "simulates 300 failovers; use a release build"]
-fn a_frozen_master_is_replaced_and_comes_back_as_soon_as_a_real_one() {
+fn failover_times_match_real_for_a_paused_master() {
     Case {
         name: "frozen",
         node_timeout: 3_000,
@@ -243,7 +243,7 @@ fn a_frozen_master_is_replaced_and_comes_back_as_soon_as_a_real_one() {
 
 #[test]
 #[ignore = "simulates 300 failovers; use a release build"]
-fn a_master_that_dies_with_a_replica_of_another_is_replaced_as_soon_as_a_real_one() {
+fn failover_times_match_real_when_another_replica_dies_too() {
     Case {
         name: "with-a-replica",
         node_timeout: 2_000,
@@ -265,7 +265,7 @@ fn a_master_that_dies_with_a_replica_of_another_is_replaced_as_soon_as_a_real_on
 
 #[test]
 #[ignore = "simulates 300 crashes; use a release build"]
-fn four_masters_notice_and_forget_a_crash_as_fast_as_real_ones() {
+fn detection_times_match_real_with_four_masters() {
     Case {
         name: "one-of-four",
         node_timeout: 800,
@@ -281,7 +281,7 @@ fn four_masters_notice_and_forget_a_crash_as_fast_as_real_ones() {
 
 #[test]
 #[ignore = "simulates 300 restarts; use a release build"]
-fn a_master_that_is_back_at_once_is_ok_as_soon_as_a_real_one_and_nobody_takes_over() {
+fn quick_restart_matches_real_and_causes_no_failover() {
     let case = Case {
         name: "back-at-once",
         node_timeout: 1_000,

@@ -13,7 +13,7 @@ const RECORDINGS: &str = "tests/data/transcripts/README.md";
 struct Row {
     rule: String,
     text: String,
-    places: Vec<String>,
+    files: Vec<String>,
     tests: Vec<String>,
 }
 
@@ -38,15 +38,15 @@ fn rows() -> Vec<Row> {
             Row {
                 rule: cells[0].to_owned(),
                 text: cells[1].to_owned(),
-                places: quoted(cells[2]),
-                tests: quoted(cells[3]),
+                files: code_spans(cells[2]),
+                tests: code_spans(cells[3]),
             }
         })
         .collect()
 }
 
 /// Returns the code spans in a table cell.
-fn quoted(cell: &str) -> Vec<String> {
+fn code_spans(cell: &str) -> Vec<String> {
     cell.split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
@@ -57,12 +57,12 @@ fn sources() -> Vec<String> {
 
 /// Returns the rule numbers cited in `source`, without any letter suffix (`§5.9.2b` cites rule
 /// 5.9.2).
-fn cited(source: &str) -> Vec<String> {
+fn citations(source: &str) -> Vec<String> {
     // Join the lines first, because a comment may wrap in the middle of a redis-cli citation.
     let lines = source.lines().map(|line| line.trim_start_matches([' ', '/', '!']));
     let marked = lines.collect::<Vec<_>>().join(" ").replace("cli §", "§cli:");
-    let rests = marked.split('§').skip(1);
-    rests
+    let suffixes = marked.split('§').skip(1);
+    suffixes
         .filter_map(|rest| {
             let (tool, rest) = match rest.strip_prefix("cli:") {
                 Some(rest) => ("cli:", rest),
@@ -78,7 +78,7 @@ fn cited(source: &str) -> Vec<String> {
 }
 
 #[test]
-fn each_rule_is_listed_once_and_says_something() {
+fn each_rule_is_listed_once_with_a_statement() {
     let rows = rows();
     assert!(rows.len() > 200, "only {} rules are listed", rows.len());
     let mut seen = BTreeSet::new();
@@ -89,16 +89,16 @@ fn each_rule_is_listed_once_and_says_something() {
 }
 
 #[test]
-fn each_recorded_session_is_replayed_or_excused() {
+fn each_recorded_session_is_replayed_or_skipped() {
     let document = read(&root().join(RECORDINGS));
     let tests: String = common::files_below("tests/all/transcripts", "rs")
         .into_iter()
         .map(|(_, code)| code)
         .collect();
-    let folder =
+    let entries =
         fs::read_dir(root().join("tests/data/transcripts")).expect("failed to list the recordings");
-    let mut excused = 0;
-    for entry in folder {
+    let mut skipped = 0;
+    for entry in entries {
         let name = entry
             .expect("failed to read a directory entry")
             .file_name()
@@ -106,22 +106,22 @@ fn each_recorded_session_is_replayed_or_excused() {
             .expect("file name is not UTF-8");
         let Some(name) = name.strip_suffix(".txt") else { continue };
         let is_replayed = tests.contains(&format!("\"{name}\""));
-        let is_excused = document.contains(&format!("| `{name}` | "));
+        let is_skipped = document.contains(&format!("| `{name}` | "));
         assert!(
-            is_replayed != is_excused,
-            "{name} must be either replayed ({is_replayed}) or listed as skipped ({is_excused})"
+            is_replayed != is_skipped,
+            "{name} must be either replayed ({is_replayed}) or listed as skipped ({is_skipped})"
         );
-        excused += usize::from(is_excused);
+        skipped += usize::from(is_skipped);
     }
     let listed = document.matches("\n| `").count();
-    assert_eq!(listed, excused, "a recording that is listed as skipped does not exist");
+    assert_eq!(listed, skipped, "a recording that is listed as skipped does not exist");
 }
 
 #[test]
-fn what_the_table_points_to_exists() {
+fn listed_files_and_tests_exist() {
     let sources = sources();
     for row in rows() {
-        for place in &row.places {
+        for place in &row.files {
             assert!(root().join(place).exists(), "§{}: {place} does not exist", row.rule);
         }
         for test in &row.tests {
@@ -136,11 +136,11 @@ fn what_the_table_points_to_exists() {
 }
 
 #[test]
-fn each_rule_that_the_code_cites_is_listed() {
+fn cited_rules_are_listed() {
     let listed: BTreeSet<String> = rows().into_iter().map(|row| row.rule).collect();
     let missing: BTreeSet<String> = sources()
         .iter()
-        .flat_map(|source| cited(source))
+        .flat_map(|source| citations(source))
         .filter(|number| {
             // A citation may refer to a group of rules (§5.6) or to one step of a rule (§8.2.4).
             !listed.iter().any(|rule| {

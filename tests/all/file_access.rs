@@ -103,7 +103,7 @@ fn an_inside_file_is_quoted_and_needs_no_note() {
 }
 
 #[test]
-fn reading_the_files_of_a_scenario_always_ends() {
+fn reading_included_files_always_terminates() {
     let project =
         Project::with(&[("cycle.conf", &"include cycle.conf\n".repeat(10)), ("12.conf", "")]);
     for depth in 0..12 {

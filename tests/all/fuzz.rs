@@ -2,13 +2,13 @@
 
 mod causes;
 mod defects;
-mod draws;
-mod left_out;
+mod generation;
+mod removed_rules;
 mod stored;
 
 use std::collections::BTreeSet;
 
-use redis_cluster_sim::fuzz::campaign::{Campaign, Cut, Finding};
+use redis_cluster_sim::fuzz::campaign::{Campaign, ShrinkCache, Finding};
 use redis_cluster_sim::fuzz::profile::Profile;
 use redis_cluster_sim::fuzz::tally::Tally;
 use redis_cluster_sim::fuzz::trial;
@@ -29,16 +29,16 @@ fn tally(seeds: impl Iterator<Item = u64>) -> Tally {
 }
 
 /// Runs `work` in a thread pool with a single thread.
-fn alone<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+fn single_threaded<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap().install(work)
 }
 
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn plans_come_to_the_same_however_they_are_divided() {
+fn results_do_not_depend_on_how_seeds_are_split() {
     let all = tally(0..16);
     assert_eq!(all.plans, 16);
-    assert_eq!(alone(|| tally(0..16)), all);
+    assert_eq!(single_threaded(|| tally(0..16)), all);
     let mut parts = tally((0..16).skip(1).step_by(2));
     parts.merge(&tally((0..16).step_by(2)));
     assert_eq!(parts, all);
@@ -46,11 +46,11 @@ fn plans_come_to_the_same_however_they_are_divided() {
 
 #[test]
 #[ignore = "shrinks many test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn every_finding_is_a_scenario_that_breaks_what_it_says() {
+fn every_finding_reproduces_its_violation() {
     let tally = tally(0..40);
-    let findings: Vec<Finding> = campaign().findings(&tally, &mut Cut::new(), || true);
+    let findings: Vec<Finding> = campaign().findings(&tally, &mut ShrinkCache::new(), || true);
     assert!(findings.len() > 2, "{findings:?}");
-    let again = alone(|| campaign().findings(&tally, &mut Cut::new(), || true));
+    let again = single_threaded(|| campaign().findings(&tally, &mut ShrinkCache::new(), || true));
     assert_eq!(again, findings);
     for finding in &findings {
         let plan = trial::load(&finding.shrunk.file).unwrap();
@@ -65,8 +65,8 @@ fn every_finding_is_a_scenario_that_breaks_what_it_says() {
 
 #[test]
 #[ignore = "shrinks many test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn what_was_found_stays_so_when_more_plans_are_run() {
-    let mut cut = Cut::new();
+fn findings_are_stable_when_more_seeds_are_run() {
+    let mut cut = ShrinkCache::new();
     let before = campaign().findings(&tally(0..30), &mut cut, || true);
     assert!(before.len() > 2, "{before:?}");
     let without_time = campaign().findings(&tally(0..60), &mut cut, || false);
@@ -77,23 +77,23 @@ fn what_was_found_stays_so_when_more_plans_are_run() {
 }
 
 #[test]
-fn a_finding_says_what_has_led_to_it() {
+fn finding_includes_its_causal_timeline() {
     let bytes =
         std::fs::read(common::path("scenarios/found/replica_follows_replica.toml")).unwrap();
     let file = scenario::parse("found.toml", &bytes, &[]).unwrap();
     let broken = trial::judge(&trial::load(&file).unwrap()).broken;
-    let told = replay::told(&file, broken.first().unwrap());
-    let before = told.lines().map_while(|line| line.strip_prefix('#'));
+    let annotated = replay::annotated(&file, broken.first().unwrap());
+    let before = annotated.lines().map_while(|line| line.strip_prefix('#'));
     let words: Vec<&str> = before.flat_map(str::split_whitespace).collect();
     let before = words.join(" ");
-    for said in ["which violates", "0.000 redis-cli -p 7001 cluster failover", "becomes a replica of"] {
-        assert!(before.contains(said), "{told}");
+    for part in ["which violates", "0.000 redis-cli -p 7001 cluster failover", "becomes a replica of"] {
+        assert!(before.contains(part), "{annotated}");
     }
 }
 
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn a_plan_that_ends_when_all_is_well_comes_to_what_it_comes_to_in_the_end() {
+fn stopping_at_convergence_finds_the_same_violations() {
     for seed in (0..30).map(Seed) {
         let plan = trial::load(&campaign().plan(seed)).unwrap();
         assert_eq!(trial::judge(&plan).broken, trial::judge_to_the_end(&plan).broken, "{seed:?}");

@@ -76,7 +76,7 @@ fn without_crash_report(lines: &[String]) -> Vec<String> {
         in_report = (in_report || line.contains("REDIS BUG REPORT START")) && !starts;
         if starts {
             kept.push(line.trim_start_matches(['.', 'O']).to_owned());
-        } else if !in_report || is_said_by_both(line) {
+        } else if !in_report || is_simulated_crash_line(line) {
             kept.push(line.clone());
         }
     }
@@ -84,10 +84,10 @@ fn without_crash_report(lines: &[String]) -> Vec<String> {
 }
 
 /// Returns true for the crash report lines that simulated nodes also write.
-fn is_said_by_both(line: &str) -> bool {
+fn is_simulated_crash_line(line: &str) -> bool {
     ["crashed by signal: 11", "Accessing address: 0xffffffffffffffff", CRASHED_AT]
         .iter()
-        .any(|said| line.contains(said))
+        .any(|part| line.contains(part))
 }
 
 /// The text that precedes the instruction address, which changes on every start.

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use redis_cluster_sim::runner::record::{Ending, Record, Sink, Summary, What};
+use redis_cluster_sim::runner::record::{Ending, Record, Sink, Summary, RecordEvent};
 use redis_cluster_sim::scenario::plan::Plan;
 use redis_cluster_sim::scenario::step::Step;
 use redis_cluster_sim::time::{Span, Time};
@@ -24,7 +24,7 @@ fn run(steps: &[&str]) -> (String, Summary) {
 }
 
 #[track_caller]
-fn goes_well(steps: &[&str]) -> String {
+fn assert_passes(steps: &[&str]) -> String {
     let (text, summary) = run(steps);
     assert_eq!(summary.failure, None);
     assert_eq!(summary.ending, Ending::Done);
@@ -32,7 +32,7 @@ fn goes_well(steps: &[&str]) -> String {
 }
 
 #[track_caller]
-fn fails(steps: &[&str], ending: Ending, label: &str) {
+fn assert_fails(steps: &[&str], ending: Ending, label: &str) {
     let (_, summary) = run(steps);
     assert_eq!(summary.ending, ending);
     let failure = summary.failure.expect("the run should report a failure");
@@ -53,7 +53,7 @@ impl Sink for Ticker {
 }
 
 #[test]
-fn a_year_in_which_nothing_runs_is_passed_over_at_once() {
+fn idle_year_is_skipped_in_few_steps() {
     let text = "limit = \"8784h\"\n[cluster]\nmasters = 3\nformed = true\n\
                 [script]\nsteps = [\"kill all\", \"wait 8783h\"]\n";
     let plan = scenario::load("inline", text.as_bytes(), &[]).unwrap();
@@ -65,8 +65,8 @@ fn a_year_in_which_nothing_runs_is_passed_over_at_once() {
 }
 
 #[test]
-fn replies_are_held_against_what_they_have_to_be() {
-    goes_well(&[
+fn reply_expectations_pass_and_fail() {
+    assert_passes(&[
         "send via 7000 set key Hello",
         "expect on 7001 get key = Hello",
         "expect on 7000 get key contains MOVED",
@@ -84,25 +84,25 @@ fn replies_are_held_against_what_they_have_to_be() {
         "expect 50 times via 7001 get {n} = {n}{n}",
     ]);
     let unmet = Ending::Unexpected;
-    fails(&["send on 7000 set key x"], unmet, "7000: MOVED 12539 127.0.0.1:7001");
-    fails(&["expect on 7000 dbsize = 1"], unmet, "7000: 0");
-    fails(&["expect on 7000 dbsize > 0"], unmet, "7000: 0");
-    fails(&["expect on 7000 ping contains pong"], unmet, "7000: PONG");
-    fails(&["expect on 7000 ping contains P = 2 times"], unmet, "7000: PONG");
-    fails(&["expect on all cluster myid same"], unmet, "; 7001: ");
-    fails(&["expect on all ping different"], unmet, "7000: PONG; 7001: PONG");
+    assert_fails(&["send on 7000 set key x"], unmet, "7000: MOVED 12539 127.0.0.1:7001");
+    assert_fails(&["expect on 7000 dbsize = 1"], unmet, "7000: 0");
+    assert_fails(&["expect on 7000 dbsize > 0"], unmet, "7000: 0");
+    assert_fails(&["expect on 7000 ping contains pong"], unmet, "7000: PONG");
+    assert_fails(&["expect on 7000 ping contains P = 2 times"], unmet, "7000: PONG");
+    assert_fails(&["expect on all cluster myid same"], unmet, "; 7001: ");
+    assert_fails(&["expect on all ping different"], unmet, "7000: PONG; 7001: PONG");
     for negation in ["", "not "] {
         let misspelt = format!("expect {negation}7000 info rolle = master");
-        let said = "INFO has no field `rolle`; did you mean `role`?";
-        fails(&[&misspelt], unmet, said);
+        let label = "INFO has no field `rolle`; did you mean `role`?";
+        assert_fails(&[&misspelt], unmet, label);
         let misspelt = format!("wait until {negation}7000 info rolle = master within 1s");
-        fails(&[&misspelt], Ending::InVain, said);
+        assert_fails(&[&misspelt], Ending::InVain, label);
     }
-    fails(&["expect not on 7000 ping = PONG"], unmet, "found: 7000: PONG");
-    fails(&["kill 7000", "expect on 7000 ping = PONG"], unmet, "7000: connection refused");
-    fails(&["kill 7000", "expect not on 7000 ping = PONG"], unmet, "7000: connection refused");
-    fails(&["kill all", "expect not all info role = slave"], unmet, "no node is running");
-    fails(
+    assert_fails(&["expect not on 7000 ping = PONG"], unmet, "found: 7000: PONG");
+    assert_fails(&["kill 7000", "expect on 7000 ping = PONG"], unmet, "7000: connection refused");
+    assert_fails(&["kill 7000", "expect not on 7000 ping = PONG"], unmet, "7000: connection refused");
+    assert_fails(&["kill all", "expect not all info role = slave"], unmet, "no node is running");
+    assert_fails(
         &["send 9 times via 7000 set {n} {n}", "expect 10 times via 7000 get {n} = {n}"],
         unmet,
         "7000: (nil)",
@@ -110,8 +110,8 @@ fn replies_are_held_against_what_they_have_to_be() {
 }
 
 #[test]
-fn doubled_braces_are_braces_also_where_commands_count() {
-    goes_well(&[
+fn doubled_braces_are_literal_in_repeated_commands() {
+    assert_passes(&[
         "send 2 times via 7000 set {{n}}{n} {n}",
         "expect via 7000 get {n}0 = 0",
         "expect via 7000 get {n}1 = 1",
@@ -126,8 +126,8 @@ fn doubled_braces_are_braces_also_where_commands_count() {
 }
 
 #[test]
-fn what_a_remark_says_is_no_name() {
-    goes_well(&[
+fn let_in_a_comment_defines_no_variable() {
+    assert_passes(&[
         "# Now let tag be whatever",
         "note let tag be",
         "send via 7000 set {tag}x let",
@@ -137,24 +137,24 @@ fn what_a_remark_says_is_no_name() {
 }
 
 #[test]
-fn what_does_not_come_true_is_waited_for_in_vain() {
-    let in_vain = Ending::InVain;
-    fails(&["wait until 7000 info role = slave within 2s"], in_vain, "7000: master");
-    fails(
+fn unmet_wait_times_out() {
+    let timed_out = Ending::InVain;
+    assert_fails(&["wait until 7000 info role = slave within 2s"], timed_out, "7000: master");
+    assert_fails(
         &["pause 7000", "wait until on 7000 ping = PONG within 2s"],
-        in_vain,
+        timed_out,
         "no reply: 7000 is paused",
     );
-    fails(
+    assert_fails(
         &["listen on 7000 subscribe a", "wait until listeners heard hello within 2s"],
-        in_vain,
+        timed_out,
         "7000: subscribe a 1",
     );
 }
 
 #[test]
-fn a_paused_node_answers_when_it_goes_on() {
-    let text = goes_well(&[
+fn paused_node_delivers_messages_on_resume() {
+    let text = assert_passes(&[
         "listen on 7000 7001 subscribe news",
         "wait until listeners heard 'subscribe news 1' within 1s",
         "pause 7000",
@@ -167,8 +167,8 @@ fn a_paused_node_answers_when_it_goes_on() {
 }
 
 #[test]
-fn nodes_get_names_while_the_scenario_runs() {
-    let text = goes_well(&[
+fn let_binds_nodes_at_run_time() {
+    let text = assert_passes(&[
         "let owner = owner of slot 12539",
         "let heir = replica of {owner}",
         "let its-master = master of {heir}",
@@ -183,8 +183,8 @@ fn nodes_get_names_while_the_scenario_runs() {
     assert!(text.contains("$ redis-cli -c -p 7001 get 7001\n\""), "{text}");
     assert!(!text.contains('{'), "{text}");
     let impossible = Ending::Impossible;
-    fails(&["kill 7002 7003", "let any = any replica"], impossible, "only running nodes are considered");
-    fails(
+    assert_fails(&["kill 7002 7003", "let any = any replica"], impossible, "only running nodes are considered");
+    assert_fails(
         &["let a = replica of 7000", "let b = master of {a}", "kill {b}", "kill {b}"],
         impossible,
         "",
@@ -192,8 +192,8 @@ fn nodes_get_names_while_the_scenario_runs() {
 }
 
 #[test]
-fn a_backup_asks_each_master_for_its_data_set_cli_16() {
-    let printed = goes_well(&[
+fn backup_fetches_an_rdb_from_each_master_cli_16() {
+    let printed = assert_passes(&[
         "wait until 7002 7003 info master_link_status = up within 10s",
         "send on 7000 set foo2 Hello",
         "redis-cli --cluster backup 127.0.0.1:7001 /var/tmp",
@@ -213,7 +213,7 @@ fn a_backup_asks_each_master_for_its_data_set_cli_16() {
 
 #[test]
 fn a_backup_into_a_directory_that_does_not_exist_fails_at_the_first_file_cli_16() {
-    let printed = goes_well(&[
+    let printed = assert_passes(&[
         "redis-cli --cluster backup 127.0.0.1:7001 /nonexistent/dir",
         "expect output contains 'No such file or directory'",
     ]);
@@ -224,8 +224,8 @@ fn a_backup_into_a_directory_that_does_not_exist_fails_at_the_first_file_cli_16(
 }
 
 #[test]
-fn who_comes_when_a_server_is_full_is_told_so_1_2() {
-    let printed = goes_well(&[
+fn connections_over_maxclients_are_rejected_1_2() {
+    let printed = assert_passes(&[
         "wait until 7002 7003 info master_link_status = up within 10s",
         "send on 7000 config set maxclients 7",
         "redis-cli -p 7000 ping",
@@ -239,8 +239,8 @@ fn who_comes_when_a_server_is_full_is_told_so_1_2() {
 }
 
 #[test]
-fn a_configuration_file_shows_what_config_rewrite_made_of_it_1_2() {
-    goes_well(&[
+fn redis_conf_reflects_config_rewrite_1_2() {
+    assert_passes(&[
         "cat 7000/redis.conf",
         "expect output contains 'port 7000'",
         "send on 7000 config set cluster-node-timeout 2000",
@@ -256,8 +256,8 @@ fn a_configuration_file_shows_what_config_rewrite_made_of_it_1_2() {
 }
 
 #[test]
-fn several_names_in_a_step_may_stand_for_several_nodes() {
-    goes_well(&[
+fn step_accepts_several_node_variables() {
+    assert_passes(&[
         "let owner = owner of slot 12539",
         "let heir = replica of {owner}",
         "cut {owner} -> 7000 {heir}",
@@ -271,13 +271,13 @@ fn several_names_in_a_step_may_stand_for_several_nodes() {
     // Two variables that name the same node are only detected at run time.
     let names = ["let heir = replica of 7000", "let owner = master of {heir}"];
     let impossible = Ending::Impossible;
-    fails(&[names[0], names[1], "kill {owner} 7000"], impossible, "again here");
-    fails(&[names[0], names[1], "cut 7000 -> {owner}"], impossible, "no network path to itself");
+    assert_fails(&[names[0], names[1], "kill {owner} 7000"], impossible, "again here");
+    assert_fails(&[names[0], names[1], "cut 7000 -> {owner}"], impossible, "no network path to itself");
 }
 
 #[test]
-fn a_number_that_got_a_name_stays_what_it_was() {
-    let text = goes_well(&[
+fn numeric_variable_keeps_its_value() {
+    let text = assert_passes(&[
         "let epoch = cluster_my_epoch of 7000",
         "expect 7000 cluster_my_epoch = {epoch}",
         "send on 7000 cluster bumpepoch",
@@ -285,7 +285,7 @@ fn a_number_that_got_a_name_stays_what_it_was() {
         "# It was {epoch}",
     ]);
     assert!(text.contains("It was 1\n"), "{text}");
-    fails(
+    assert_fails(
         &["kill 7000", "let epoch = cluster_my_epoch of 7000"],
         Ending::Impossible,
         "7000 is not running",
@@ -297,60 +297,60 @@ const WAIT: &str = "wait until ";
 /// A sink that collects all records of a run, except for expectations and waits that finish
 /// immediately.
 #[derive(Default)]
-struct Account {
-    said: Vec<String>,
+struct RecordLog {
+    records: Vec<String>,
     /// For each `wait until` step, whether its condition already held.
     at_once: Vec<bool>,
 }
 
-impl Sink for Account {
+impl Sink for RecordLog {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match &record.what {
-            What::Met(_) => {}
-            What::Step(text, took) if text.starts_with(WAIT) => {
+            RecordEvent::Met(_) => {}
+            RecordEvent::Step(text, took) if text.starts_with(WAIT) => {
                 self.at_once.push(took.time == Span::ZERO);
                 if took.time > Span::ZERO {
-                    self.said.push(format!("{:?} {text}", record.at));
+                    self.records.push(format!("{:?} {text}", record.at));
                 }
             }
-            what => self.said.push(format!("{:?} {what:?}", record.at)),
+            what => self.records.push(format!("{:?} {what:?}", record.at)),
         }
         ControlFlow::Continue(())
     }
 }
 
-fn account(plan: &Plan) -> Account {
-    let mut account = Account::default();
-    let summary = runner::run(plan, &runner::Options::default(), &mut account).summary;
+fn record_run(plan: &Plan) -> RecordLog {
+    let mut log = RecordLog::default();
+    let summary = runner::run(plan, &runner::Options::default(), &mut log).summary;
     assert_eq!(summary.failure, None);
-    account
+    log
 }
 
 /// Asserts that removing read-only checks from a scenario does not change the run. Removes all of
 /// them, then the even ones, then the odd ones. Expectations on commands with side effects are
 /// kept.
-fn asking_changes_nothing(name: &str) {
+fn assert_checks_have_no_effect(name: &str) {
     let plan = common::load(name, &[]);
-    let whole = account(&plan);
+    let whole = record_run(&plan);
     for (every, rest) in [(1, 0), (2, 0), (2, 1)] {
-        let (mut asked, mut waits) = (0, whole.at_once.iter());
+        let (mut checks, mut waits) = (0, whole.at_once.iter());
         let mut fewer = common::load(name, &[]);
         fewer.steps.retain(|step| {
             let at_once = step.text.starts_with(WAIT) && waits.next() == Some(&true);
             let is_harmless = match &step.step {
                 Step::Expect(_) | Step::ExpectHeard(_) | Step::ExpectWorkload(..) => true,
-                Step::ExpectReply(inquiry) => inquiry.only_asks(),
+                Step::ExpectReply(inquiry) => inquiry.is_read_only(),
                 Step::WaitUntil(..) | Step::WaitHeard(..) => at_once,
                 _ => false,
             };
             let is_harmless = is_harmless && step.at.is_none();
-            asked += usize::from(is_harmless);
-            !is_harmless || asked % every != rest
+            checks += usize::from(is_harmless);
+            !is_harmless || checks % every != rest
         });
-        let found = account(&fewer);
-        let differs = whole.said.iter().zip(&found.said).find(|(one, other)| one != other);
+        let found = record_run(&fewer);
+        let differs = whole.records.iter().zip(&found.records).find(|(one, other)| one != other);
         assert_eq!(differs, None, "{name} without {rest} of {every}");
-        assert_eq!(whole.said.len(), found.said.len(), "{name}");
+        assert_eq!(whole.records.len(), found.records.len(), "{name}");
     }
 }
 
@@ -370,22 +370,22 @@ fn scenarios() -> Vec<String> {
 }
 
 #[test]
-fn asking_changes_neither_the_run_nor_what_is_reported_later() {
+fn expectations_do_not_affect_the_run() {
     for name in ["minority_with_clients", "master_dies", "old_disk", "gray_failure", "partition"] {
-        asking_changes_nothing(&format!("scenarios/{name}.toml"));
+        assert_checks_have_no_effect(&format!("scenarios/{name}.toml"));
     }
 }
 
 #[test]
 #[ignore = "takes minutes: cargo test --profile ci --test all inquiries:: -- --ignored"]
-fn asking_changes_nothing_in_any_scenario() {
-    scenarios().iter().for_each(|name| asking_changes_nothing(name));
+fn expectations_do_not_affect_any_scenario() {
+    scenarios().iter().for_each(|name| assert_checks_have_no_effect(name));
 }
 
 /// While a node is loading its dataset, the audit cannot know which keys it will have, so writes
 /// count as unknown rather than lost.
 #[test]
-fn asking_while_a_master_loads_its_keys_takes_no_write_away() {
+fn audit_during_loading_reports_no_lost_writes() {
     let text = r#"
         [config]
         appendonly = true
@@ -411,5 +411,5 @@ fn asking_while_a_master_loads_its_keys_takes_no_write_away() {
     "#;
     let text = text.replace("VALUE", &"x".repeat(2_000));
     let plan = scenario::load("inline", text.as_bytes(), &[]).unwrap();
-    account(&plan);
+    record_run(&plan);
 }

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use redis_cluster_sim::report::json::JsonLines;
-use redis_cluster_sim::runner::record::{Ending, Record, Sink, What};
+use redis_cluster_sim::runner::record::{Ending, Record, Sink, RecordEvent};
 use redis_cluster_sim::scenario::plan::Plan;
 use redis_cluster_sim::time::{Span, Time};
 use redis_cluster_sim::{runner, scenario};
@@ -45,9 +45,9 @@ fn plan(steps: &[&str], overrides: &[&str]) -> Plan {
 
 /// A sink that collects all records.
 #[derive(Default)]
-struct Keeper(Vec<Record>);
+struct CollectingSink(Vec<Record>);
 
-impl Sink for Keeper {
+impl Sink for CollectingSink {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         self.0.push(record.clone());
         ControlFlow::Continue(())
@@ -56,16 +56,16 @@ impl Sink for Keeper {
 
 /// Runs a plan and returns the last request that redis-cli sent before it was aborted.
 fn last_request(plan: &Plan) -> Option<String> {
-    let mut keeper = Keeper::default();
-    runner::run(plan, &runner::Options::default(), &mut keeper);
-    keeper.0.into_iter().find_map(|record| match record.what {
-        What::Aborted { last, .. } => Some(last),
+    let mut sink = CollectingSink::default();
+    runner::run(plan, &runner::Options::default(), &mut sink);
+    sink.0.into_iter().find_map(|record| match record.what {
+        RecordEvent::Aborted { last, .. } => Some(last),
         _ => None,
     })
 }
 
 #[track_caller]
-fn fails(plan: &Plan, ending: Ending, message: &str, label: &str) {
+fn assert_fails(plan: &Plan, ending: Ending, message: &str, label: &str) {
     let (text, summary) = common::try_run(plan);
     let failure = summary.failure.unwrap_or_else(|| panic!("expected the run to fail:\n{text}"));
     assert_eq!(summary.ending, ending, "{failure:?}");
@@ -73,7 +73,7 @@ fn fails(plan: &Plan, ending: Ending, message: &str, label: &str) {
 }
 
 #[test]
-fn requests_are_counted_as_recordings_of_the_wire_list_them() {
+fn request_count_matches_the_wire_recording() {
     let recording = common::path("tests/data/transcripts/wire-reshard-2-slots.txt");
     let recording = std::fs::read_to_string(recording).unwrap();
     let listed = recording.lines().map(str::trim_start).filter(|line| line.contains(" <- "));
@@ -94,7 +94,7 @@ fn requests_are_counted_as_recordings_of_the_wire_list_them() {
 
 /// Builds a plan that aborts a reshard after `count` requests, and then runs `--cluster fix` with
 /// `answers` as input. The slot holds three keys, which migrate in batches of two.
-fn mend(count: usize, answers: &[&str]) -> Plan {
+fn abort_and_fix(count: usize, answers: &[&str]) -> Plan {
     let abort = format!("abort after {count}: {RESHARD} --cluster-pipeline 2");
     let before = [
         "redis-cli -c -p 21701",
@@ -123,24 +123,24 @@ fn mend(count: usize, answers: &[&str]) -> Plan {
 }
 
 #[test]
-fn whatever_request_a_reshard_dies_at_a_fix_mends_it() {
-    let mut asked = Vec::new();
+fn fix_repairs_a_reshard_aborted_at_any_request() {
+    let mut prompted = Vec::new();
     for count in 1..=23 {
-        let (mut text, summary) = common::try_run(&mend(count, &[]));
+        let (mut text, summary) = common::try_run(&abort_and_fix(count, &[]));
         if summary.ending != Ending::Done {
-            asked.push(count);
-            (text, _) = common::run(&mend(count, &["> yes"]));
+            prompted.push(count);
+            (text, _) = common::run(&abort_and_fix(count, &["> yes"]));
             assert!(text.contains("slots have keys in just one node:\n[10]\n"), "{text}");
         }
         assert!(text.contains(&format!("aborted after request {count}: ")), "{text}");
     }
     // `fix` prompts only if the slot has no owner, which happens when the source has received
     // `SETSLOT NODE` and the target has not. The target is next or last in the node list.
-    assert!(asked == [15] || asked == [15, 16], "{asked:?}");
+    assert!(prompted == [15] || prompted == [15, 16], "{prompted:?}");
 }
 
 #[test]
-fn the_last_request_is_carried_out_although_nobody_reads_the_reply() {
+fn last_request_before_an_abort_is_executed() {
     let abort = format!("abort after 9: {RESHARD}");
     let steps = [
         abort.as_str(),
@@ -158,14 +158,14 @@ fn the_last_request_is_carried_out_although_nobody_reads_the_reply() {
 }
 
 #[test]
-fn a_fault_that_never_comes_is_a_failure() {
+fn abort_that_never_triggers_fails_the_run() {
     let check = "abort after 11: redis-cli --cluster check 127.0.0.1:21701";
     let message = "redis-cli exited before it could be aborted";
-    fails(&plan(&[check], &[]), Ending::Unexpected, message, "it sent only 10 requests");
+    assert_fails(&plan(&[check], &[]), Ending::Unexpected, message, "it sent only 10 requests");
 }
 
 #[test]
-fn what_dies_needs_the_answers_to_what_it_asks_before() {
+fn aborted_redis_cli_needs_input_only_for_prompts_it_reaches() {
     let reshard = |count: u32| {
         format!("abort after {count}: redis-cli --cluster reshard 127.0.0.1:21701 --cluster-yes")
     };
@@ -178,14 +178,14 @@ fn what_dies_needs_the_answers_to_what_it_asks_before() {
 
     let label = "it prompts with `What is the receiving node ID?`";
     let steps = &steps[..2];
-    fails(&plan(steps, &[]), Ending::Impossible, "redis-cli is waiting for input", label);
+    assert_fails(&plan(steps, &[]), Ending::Impossible, "redis-cli is waiting for input", label);
 
     let early = reshard(3);
     let (text, _) = common::run(&plan(&[&early], &[]));
     assert!(text.contains("aborted after request 3: "), "{text}");
     let label = "it printed nothing";
     let steps = [early.as_str(), "> 2"];
-    fails(
+    assert_fails(
         &plan(&steps, &[]),
         Ending::Impossible,
         "redis-cli exited before it read this input",
@@ -199,7 +199,7 @@ fn background() -> String {
 }
 
 #[test]
-fn a_script_goes_on_while_redis_cli_works_in_the_background() {
+fn script_continues_while_redis_cli_runs_in_the_background() {
     let background = background();
     let steps = [
         background.as_str(),
@@ -232,7 +232,7 @@ fn a_script_goes_on_while_redis_cli_works_in_the_background() {
 }
 
 #[test]
-fn keys_that_have_arrived_leave_their_old_node_although_migrate_fails_11_16() {
+fn failed_migrate_still_deletes_acknowledged_keys_11_16() {
     let background = background();
     let steps = [
         "redis-cli -p 21701 mset {7Ok}a 1 {7Ok}b 2",
@@ -249,7 +249,7 @@ fn keys_that_have_arrived_leave_their_old_node_although_migrate_fails_11_16() {
 }
 
 #[test]
-fn answers_are_typed_before_redis_cli_goes_into_the_background() {
+fn input_is_read_before_redis_cli_moves_to_the_background() {
     let reshard = background().replace(" --cluster-yes", "");
     let steps = [reshard.as_str(), "> yes", "expect slot 10 owner 21701", "wait for redis-cli"];
     let (text, _) = common::run(&plan(&steps, &[]));
@@ -260,7 +260,7 @@ fn answers_are_typed_before_redis_cli_goes_into_the_background() {
 }
 
 #[test]
-fn redis_cli_in_the_background_can_be_waited_for_in_vain() {
+fn waiting_for_background_redis_cli_can_time_out() {
     let background = background();
     let waiting = "wait for redis-cli within 20s";
     let steps = [background.as_str(), "wait 5ms", "pause 21702", waiting, "resume 21702"];
@@ -275,12 +275,12 @@ fn redis_cli_in_the_background_can_be_waited_for_in_vain() {
     assert_eq!(summary.ending, Ending::Limit);
     let until = Some(Time::ZERO + Span::secs(8));
     let stopped = runner::Options { until, ..runner::Options::default() };
-    let finished = runner::run(&limited, &stopped, &mut Keeper::default());
+    let finished = runner::run(&limited, &stopped, &mut CollectingSink::default());
     assert_eq!(finished.summary.ending, Ending::Stopped);
 }
 
 #[test]
-fn a_question_in_the_background_needs_its_answer_too() {
+fn background_prompt_without_input_is_an_error() {
     // Validation cannot predict this prompt, because it depends on the state of the cluster.
     let fix = "in background: redis-cli --cluster fix 127.0.0.1:21701";
     let steps = [
@@ -292,11 +292,11 @@ fn a_question_in_the_background_needs_its_answer_too() {
     ];
     let question = "it prompts with `Fix these slots by covering with a random node? (type 'yes' to \
         accept):`";
-    fails(&plan(&steps, &[]), Ending::Impossible, "redis-cli is waiting for input", question);
+    assert_fails(&plan(&steps, &[]), Ending::Impossible, "redis-cli is waiting for input", question);
 }
 
 #[test]
-fn records_tell_what_died_and_what_was_in_the_background() {
+fn json_records_mark_aborted_and_background_commands() {
     let abort = format!("abort after 2: {RESHARD}");
     let background = background();
     let help = "in background: redis-cli --cluster help";

@@ -20,11 +20,11 @@ fn join(nodes: u64, node_timeout: u64) -> String {
 /// Returns the distribution of join times over `clusters` simulated runs.
 #[track_caller]
 fn times(nodes: u64, node_timeout: u64, clusters: u64) -> Distribution {
-    let ours = sweep(&join(nodes, node_timeout), &["known"], 0, clusters).distribution(0);
-    assert_eq!(ours.count() as u64, clusters, "all nodes should discover each other");
-    let at = |per_cent| ours.percentile(per_cent).unwrap().as_millis();
+    let simulated = sweep(&join(nodes, node_timeout), &["known"], 0, clusters).distribution(0);
+    assert_eq!(simulated.count() as u64, clusters, "all nodes should discover each other");
+    let at = |per_cent| simulated.percentile(per_cent).unwrap().as_millis();
     println!("{nodes} nodes, {node_timeout} ms: {:?}", [0, 25, 50, 75, 100].map(at));
-    ours
+    simulated
 }
 
 /// Asserts that the simulated median is within 15% of the real one. The real times vary widely.
@@ -32,14 +32,14 @@ fn times(nodes: u64, node_timeout: u64, clusters: u64) -> Distribution {
 fn assert_like_real(nodes: u64, node_timeout: u64, clusters: u64, real: &[u64]) {
     let real: Distribution = real.iter().map(|&ms| Span::millis(ms)).collect();
     let real = real.median().unwrap().as_millis();
-    let ours = times(nodes, node_timeout, clusters).median().unwrap().as_millis();
-    assert!(ours.abs_diff(real) * 100 <= real * 15, "{ours} instead of {real}");
+    let simulated = times(nodes, node_timeout, clusters).median().unwrap().as_millis();
+    assert!(simulated.abs_diff(real) * 100 <= real * 15, "{simulated} instead of {real}");
 }
 
 /// The real times come from 24 clusters running Redis 6.2.3.
 #[test]
 #[ignore = "large clusters; use a release build"]
-fn thirty_nodes_know_each_other_as_soon_as_real_ones_with_a_timeout_of_5_s() {
+fn join_time_matches_real_for_30_nodes_with_5s_timeout() {
     let real = [
         3_590, 3_620, 4_220, 5_280, 5_430, 5_510, 5_610, 6_000, 6_010, 6_220, 6_480, 6_860, 7_200,
         7_250, 7_350, 7_810, 8_120, 8_610, 8_810, 8_880, 9_380, 9_900, 9_910, 10_080,
@@ -50,7 +50,7 @@ fn thirty_nodes_know_each_other_as_soon_as_real_ones_with_a_timeout_of_5_s() {
 /// The real times come from 24 clusters running Redis 6.2.3 and 16 running 6.2.14.
 #[test]
 #[ignore = "large clusters; use a release build"]
-fn thirty_nodes_know_each_other_as_soon_as_real_ones_with_a_timeout_of_15_s() {
+fn join_time_matches_real_for_30_nodes_with_15s_timeout() {
     let real = [
         9_160, 10_620, 15_840, 16_150, 16_460, 16_550, 16_680, 16_890, 18_170, 18_440, 19_350,
         20_170, 20_220, 21_430, 22_840, 23_090, 23_260, 23_750, 26_280, 26_690, 26_770, 30_900,
@@ -65,6 +65,6 @@ fn thirty_nodes_know_each_other_as_soon_as_real_ones_with_a_timeout_of_15_s() {
 /// either 12 to 15 s or 20 to 23 s.
 #[test]
 #[ignore = "large clusters; use a release build"]
-fn a_hundred_nodes_know_each_other_as_soon_as_real_ones_with_a_timeout_of_15_s() {
+fn join_time_matches_real_for_100_nodes_with_15s_timeout() {
     assert_like_real(100, 15_000, 40, &[17_300]);
 }

@@ -1,22 +1,22 @@
 //! Tests that each bundled lesson passes with any seed, that its goal is reachable but not met by
 //! default, and that its figures can be measured.
 
-use redis_cluster_sim::lesson::{GoalResult, ground, judge, measured};
+use redis_cluster_sim::lesson::{GoalResult, starting_scenario, judge, prepare_figure};
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::runner::record::{Ending, Silence};
 use redis_cluster_sim::runner::{self, Options};
 use redis_cluster_sim::scenario::load;
 use redis_cluster_sim::scenario::plan::lesson::{Check, Lesson};
-use redis_cluster_sim::scenario::shipped::Shipped;
+use redis_cluster_sim::scenario::shipped::BuiltIn;
 use redis_cluster_sim::sweep::Sweep;
 
-fn lesson(shipped: &Shipped) -> Lesson {
+fn lesson(shipped: &BuiltIn) -> Lesson {
     let plan = load(&shipped.name(), shipped.text(), &[]);
     plan.unwrap_or_else(|rejected| panic!("{}", rejected.render())).lesson.expect("a `[lesson]` table")
 }
 
-fn goes_as_it_says(seeds: std::ops::Range<u64>) {
-    for shipped in Shipped::lessons() {
+fn assert_lessons_pass(seeds: std::ops::Range<u64>) {
+    for shipped in BuiltIn::lessons() {
         let plan = load(&shipped.name(), shipped.text(), &[]).expect("the lesson should load");
         for seed in seeds.clone().map(Seed) {
             let options = Options { seed: Some(seed), without_logs: true, ..Options::default() };
@@ -34,14 +34,14 @@ fn goes_as_it_says(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
-fn each_lesson_goes_as_it_says() {
-    goes_as_it_says(0..2);
+fn each_lesson_passes() {
+    assert_lessons_pass(0..2);
 }
 
 #[test]
 #[ignore = "long; .ci/run runs it"]
-fn each_lesson_goes_as_it_says_with_any_luck() {
-    goes_as_it_says(0..300);
+fn each_lesson_passes_with_300_seeds() {
+    assert_lessons_pass(0..300);
 }
 
 /// A solution for each lesson that has a goal. The steps are inserted before the final `wait 1m` of
@@ -59,33 +59,33 @@ const SOLUTIONS: [(&str, &[&str]); 6] = [
 ];
 
 #[test]
-fn each_goal_is_reached_by_its_solution_and_not_by_doing_nothing() {
-    let goals = Shipped::lessons().filter_map(|shipped| match lesson(&shipped).check {
+fn each_goal_needs_and_accepts_its_solution() {
+    let goals = BuiltIn::lessons().filter_map(|shipped| match lesson(&shipped).check {
         Some(Check::Goal(goal)) => Some((shipped, goal)),
         _ => None,
     });
     let goals: Vec<_> = goals.collect();
     assert!(goals.iter().map(|(shipped, _)| shipped.name()).eq(SOLUTIONS.map(|(name, _)| name)));
     for ((shipped, goal), (name, steps)) in goals.iter().zip(SOLUTIONS) {
-        let ground = ground(name, shipped.text()).expect("the lesson should have a starter scenario");
+        let starter = starting_scenario(name, shipped.text()).expect("the lesson should have a starter scenario");
         let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
-        let solved = ground.replace("  \"wait 1m\",\n", &format!("{steps}  \"wait 1m\",\n"));
+        let solved = starter.replace("  \"wait 1m\",\n", &format!("{steps}  \"wait 1m\",\n"));
         let verdict = |text: &str| judge(goal, name, text.as_bytes()).expect("the scenario should load");
-        assert!(matches!(verdict(&ground), GoalResult::NotYet(_)), "{name}");
+        assert!(matches!(verdict(&starter), GoalResult::NotYet(_)), "{name}");
         assert_eq!(verdict(&solved), GoalResult::Reached, "{name}");
     }
 }
 
 #[test]
 fn each_figure_can_be_measured() {
-    for shipped in Shipped::lessons() {
+    for shipped in BuiltIn::lessons() {
         for figure in lesson(&shipped).figures {
-            let measured = measured(&figure, &shipped.name(), shipped.text());
-            let measured = measured.unwrap_or_else(|error| panic!("{}: {error}", figure.says));
-            let (plan, measures) = (&measured.plan, &measured.measures[..]);
+            let prepared = prepare_figure(&figure, &shipped.name(), shipped.text());
+            let prepared = prepared.unwrap_or_else(|error| panic!("{}: {error}", figure.says));
+            let (plan, measures) = (&prepared.plan, &prepared.measures[..]);
             let sweep = Sweep { plan, measures, seeds: "0..1".parse().expect("seeds") };
-            let values = [0, 1].map(|seed| measured.value(&sweep.run_one(Seed(seed))));
-            let sentence = measured.sentence(&values);
+            let values = [0, 1].map(|seed| prepared.value(&sweep.run_one(Seed(seed))));
+            let sentence = prepared.sentence(&values);
             assert!(!sentence.contains(['{', '–']), "{}: {sentence}", shipped.name());
         }
     }

@@ -25,7 +25,7 @@ fn steps(steps: &str) -> String {
 }
 
 #[test]
-fn what_could_last_longer_than_the_run_is_refused() {
+fn step_that_could_outlast_the_limit_is_rejected() {
     const MESSAGE: &str = "this step could run past the time limit";
     for step in [
         "wait 0s..18446744073709551615us",
@@ -34,15 +34,15 @@ fn what_could_last_longer_than_the_run_is_refused() {
         "after 1s flap 7000 | rest every 1s for 100000h",
         "swizzle 7000 7001 every 100000h",
     ] {
-        let said = refused(&steps(&format!("'{step}', 'wait 1s'")));
-        assert!(said.contains(MESSAGE) && said.contains("a.toml:6:11"), "{step}: {said}");
+        let error = refused(&steps(&format!("'{step}', 'wait 1s'")));
+        assert!(error.contains(MESSAGE) && error.contains("a.toml:6:11"), "{step}: {error}");
     }
     let fits = steps("'wait 1s..59m', 'flap 7000 | rest every 1s for 30s'");
     assert!(scenario::load("a.toml", fits.as_bytes(), &[]).is_ok());
 }
 
 #[test]
-fn a_refusal_names_the_value_that_is_wrong() {
+fn errors_name_the_invalid_value() {
     let script = "[script]\nsteps = ['wait 1s']\n";
     let one = |before: &str, cluster: &str| format!("{before}[cluster]\n{cluster}\n{script}");
     for (text, message, times) in [
@@ -58,13 +58,13 @@ fn a_refusal_names_the_value_that_is_wrong() {
         (one("start = 9999-12-31T23:59:59Z\n", "masters = 1"), "must be between 1970-01-02 and", 1),
         (one("start = 1970-01-01T00:00:00Z\n", "masters = 1"), "must be between 1970-01-02 and", 1),
     ] {
-        let said = refused(&text);
-        assert_eq!(said.matches(message).count(), times, "{message}: {said}");
+        let error = refused(&text);
+        assert_eq!(error.matches(message).count(), times, "{message}: {error}");
     }
 }
 
 /// Builds a minimal valid scenario and sets `key` in `table` to `value`.
-fn with(table: &str, key: &str, value: &str) -> String {
+fn scenario_with(table: &str, key: &str, value: &str) -> String {
     let tables = [
         ("", "title", "'t'"),
         ("cluster", "masters", "3"),
@@ -82,8 +82,8 @@ fn with(table: &str, key: &str, value: &str) -> String {
         if !name.is_empty() {
             text += &format!("[{name}]\n");
         }
-        for (at, (its, other, value)) in tables.iter().enumerate() {
-            if *its == name && ((its, other) != (&table, &key) || at == tables.len() - 1) {
+        for (at, (owner, other, value)) in tables.iter().enumerate() {
+            if *owner == name && ((owner, other) != (&table, &key) || at == tables.len() - 1) {
                 text += &format!("{other} = {value}\n");
             }
         }
@@ -93,18 +93,18 @@ fn with(table: &str, key: &str, value: &str) -> String {
 
 /// Asserts that `value` is either accepted, or rejected with a short error that has a location.
 #[track_caller]
-fn is_judged(table: &str, key: &str, value: &str) {
+fn assert_accepted_or_short_error(table: &str, key: &str, value: &str) {
     const SHORT: usize = 6_000;
-    let text = with(table, key, value);
+    let text = scenario_with(table, key, value);
     let Err(rejected) = scenario::load("a.toml", text.as_bytes(), &[]) else { return };
-    let said = rejected.to_string();
+    let error = rejected.to_string();
     let shown = value.get(..value.len().min(40));
-    assert!(said.contains("--> a.toml:"), "{table} {key} = {shown:?}: {said}");
-    assert!(said.len() < SHORT, "{table} {key} = {shown:?} takes {} bytes", said.len());
+    assert!(error.contains("--> a.toml:"), "{table} {key} = {shown:?}: {error}");
+    assert!(error.len() < SHORT, "{table} {key} = {shown:?} takes {} bytes", error.len());
 }
 
 #[test]
-fn each_key_takes_an_extreme_value_or_refuses_it_in_a_few_lines() {
+fn extreme_values_are_accepted_or_briefly_rejected() {
     let schema = scenario::schema::schema();
     let long = format!("'{}'", "x".repeat(100_000));
     let words =
@@ -129,7 +129,7 @@ fn each_key_takes_an_extreme_value_or_refuses_it_in_a_few_lines() {
                 () if kind.contains("array") && !table.is_empty() => vec!["[]", "['']", "[0]"],
                 () => Vec::new(),
             };
-            values.iter().for_each(|value| is_judged(table, key, value));
+            values.iter().for_each(|value| assert_accepted_or_short_error(table, key, value));
         }
     }
 }
@@ -153,9 +153,9 @@ fn no_output_replaces_an_input_or_another_kind_of_file() {
         let before = std::fs::read(output).unwrap();
         let page: &[&str] = &["page", &mine, "-o", output];
         for args in [page, &["sweep", &mine, "--seeds", "0..1", "--output", output]] {
-            let said = sim(args);
-            assert_eq!(said.status.code(), Some(2), "{args:?}");
-            assert!(String::from_utf8_lossy(&said.stderr).contains("choose another path"));
+            let result = sim(args);
+            assert_eq!(result.status.code(), Some(2), "{args:?}");
+            assert!(String::from_utf8_lossy(&result.stderr).contains("choose another path"));
             assert_eq!(std::fs::read(output).unwrap(), before);
         }
     }
@@ -179,7 +179,7 @@ fn is_ready(process: u32) -> bool {
 }
 
 #[test]
-fn an_interrupted_sweep_prints_what_it_has() {
+fn interrupted_sweep_prints_partial_results() {
     if !Path::new("/proc/self/status").exists() {
         return;
     }
@@ -200,15 +200,15 @@ fn an_interrupted_sweep_prints_what_it_has() {
     let kill = Command::new("kill").args(["-INT", &sweep.id().to_string()]).status();
     assert!(kill.unwrap().success());
     let output = sweep.wait_with_output().unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
+    let stderr = String::from_utf8(output.stderr).unwrap();
     let rows = String::from_utf8(output.stdout).unwrap();
     let seeds = rows.lines().filter_map(|row| row.strip_prefix("run,")?.split(',').next());
     let seeds: Vec<u64> = seeds.map(|seed| seed.parse().unwrap()).collect();
-    assert_eq!(output.status.code(), Some(130), "{said}");
+    assert_eq!(output.status.code(), Some(130), "{stderr}");
     assert!(seeds.iter().copied().eq((7..).take(seeds.len())), "the seeds should be consecutive");
-    let (before, after) = said.split_once(" of 9,999,993 seeds").expect(&said);
+    let (before, after) = stderr.split_once(" of 9,999,993 seeds").expect(&stderr);
     let done = before.rsplit(' ').next().unwrap().replace(',', "");
-    assert_eq!(done, seeds.len().to_string(), "{said}");
-    assert!(after.contains("the output file was left unchanged"), "{said}");
+    assert_eq!(done, seeds.len().to_string(), "{stderr}");
+    assert!(after.contains("the output file was left unchanged"), "{stderr}");
     assert_eq!(std::fs::read_to_string(earlier).unwrap(), "row,seed,ending\n");
 }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 
 use proptest::prelude::*;
 use redis_cluster_sim::id::NodeId;
-use redis_cluster_sim::listing::{ListedCluster, ListedRole, Problem, read};
+use redis_cluster_sim::listing::{ListedCluster, ListedRole, ListingErrorKind, read};
 use redis_cluster_sim::runner::record::{Ending, Silence};
 use redis_cluster_sim::runner::{self, Options};
 use redis_cluster_sim::scenario::{self, draft};
@@ -21,14 +21,14 @@ fn cluster(text: &str) -> ListedCluster {
 }
 
 /// Returns the first parse error and the text that it points at.
-fn mistake(text: &str) -> (Problem, &str) {
+fn first_error(text: &str) -> (ListingErrorKind, &str) {
     let mut mistakes = read(text).expect_err("the listing should be invalid");
     let mistake = mistakes.remove(0);
     (mistake.problem, &text[mistake.place])
 }
 
 /// Returns the fields of each node that do not depend on the listing's format.
-fn essence(text: &str) -> Vec<(NodeId, SocketAddr, ListedRole, u64, bool)> {
+fn node_summaries(text: &str) -> Vec<(NodeId, SocketAddr, ListedRole, u64, bool)> {
     let nodes = cluster(text).nodes.into_iter();
     nodes.map(|node| (node.id, node.address, node.role, node.config_epoch, node.is_up)).collect()
 }
@@ -51,7 +51,7 @@ fn roles_slots_and_epochs_are_as_listed() {
 }
 
 #[test]
-fn whatever_stands_around_a_listing_changes_nothing() {
+fn surrounding_text_is_ignored() {
     let quoted = NODES.replace('\n', "\\n");
     let variants = [
         NODES.replace('\n', "\r\n"),
@@ -79,7 +79,7 @@ fn whatever_stands_around_a_listing_changes_nothing() {
         format!("cluster_state:ok\ncluster_slots_assigned:16384\n\n{NODES}"),
     ];
     for variant in variants {
-        assert_eq!(essence(&variant), essence(NODES), "{variant}");
+        assert_eq!(node_summaries(&variant), node_summaries(NODES), "{variant}");
     }
 }
 
@@ -89,21 +89,21 @@ fn every_version_is_read() {
         let (before, after) = line.split_once('@').unwrap();
         format!("{before}{}", &after[after.find(' ').unwrap()..])
     });
-    assert_eq!(essence(&without_bus), essence(NODES), "3.0 to 3.2");
+    assert_eq!(node_summaries(&without_bus), node_summaries(NODES), "3.0 to 3.2");
     let with_name = each_line(|_, line| line.replacen("79 ", "79,db.example.com ", 1));
-    assert_eq!(essence(&with_name), essence(NODES), "7.0");
+    assert_eq!(node_summaries(&with_name), node_summaries(NODES), "7.0");
     assert_eq!(cluster(&with_name).nodes[0].host_name.as_deref(), Some("db.example.com"));
     let with_shard = each_line(|_, line| {
         line.replacen("79 ", "79,,tls-port=0,shard-id=69bc080733d1355567173199cff4a6a039a2f024 ", 1)
     });
-    assert_eq!(essence(&with_shard), essence(NODES), "the nodes.conf of 7.2");
+    assert_eq!(node_summaries(&with_shard), node_summaries(NODES), "the nodes.conf of 7.2");
     assert_eq!(cluster(&with_shard).nodes[0].host_name, None);
     let of_ipv6 = NODES.replace("10.0.0.", "2001:db8::");
     assert_eq!(cluster(&of_ipv6).nodes[0].address, "[2001:db8::1]:6379".parse().unwrap());
 }
 
 #[test]
-fn the_greatest_current_epoch_that_is_stated_counts() {
+fn greatest_stated_current_epoch_wins() {
     let epoch = |text: &str| cluster(text).current_epoch;
     assert_eq!(epoch(NODES), None, "CLUSTER NODES does not print it");
     let conf = |epoch: u64| format!("{NODES}vars currentEpoch {epoch} lastVoteEpoch 3\n");
@@ -118,15 +118,15 @@ fn the_greatest_current_epoch_that_is_stated_counts() {
 }
 
 #[test]
-fn what_is_written_reads_as_the_same() {
+fn listing_round_trips() {
     let text = NODES.replacen("79 master", "79,db master,fail", 1).replacen(
         "slave a8",
         "slave,nofailover a8",
         1,
     );
-    let mut known = essence(&text);
+    let mut known = node_summaries(&text);
     let again = cluster(&text).to_string();
-    let mut read = essence(&again);
+    let mut read = node_summaries(&again);
     known.sort_by_key(|node| node.0);
     read.sort_by_key(|node| node.0);
     assert_eq!(read, known, "{again}");
@@ -134,7 +134,7 @@ fn what_is_written_reads_as_the_same() {
 }
 
 #[test]
-fn flags_say_who_is_down_and_who_never_takes_over() {
+fn fail_nofailover_and_transient_flags_are_parsed() {
     let flagged = |from: &str, to: &str| cluster(&NODES.replacen(from, to, 1));
     assert!(!flagged("79 master", "79 master,fail").nodes[4].is_up);
     assert!(!flagged("79 master", "79 master,fail?").nodes[4].is_up);
@@ -142,30 +142,30 @@ fn flags_say_who_is_down_and_who_never_takes_over() {
     let leaving =
         "07c37dfeb235213a872192d90877d0cd55635b91 :0@0 slave,noaddr - 0 0 3 disconnected\n";
     let meeting = "17c37dfeb235213a872192d90877d0cd55635b91 10.0.0.9:6379@16379 handshake - 0 0 0 connected\n";
-    assert_eq!(essence(&format!("{NODES}{leaving}{meeting}")), essence(NODES));
+    assert_eq!(node_summaries(&format!("{NODES}{leaving}{meeting}")), node_summaries(NODES));
     let replaced = "07c37dfeb235213a872192d90877d0cd55635b91 10.0.0.1:6379@16379 master,fail - 0 0 0 disconnected\n";
-    assert_eq!(essence(&format!("{NODES}{replaced}")), essence(NODES));
+    assert_eq!(node_summaries(&format!("{NODES}{replaced}")), node_summaries(NODES));
 }
 
 #[test]
-fn slots_on_their_way_belong_to_who_still_has_them() {
+fn migrating_slots_belong_to_the_source() {
     let (from, to) = (&NODES[..40], &NODES.lines().nth(4).unwrap()[..40]);
     let moving = NODES.replace(" 0-2729", &format!(" 0-2729 [93->-{to}]"));
     let moving = moving.replace(" 2730-5460", &format!(" 2730-5460 [93-<-{from}]"));
-    assert_eq!(essence(&moving), essence(NODES));
+    assert_eq!(node_summaries(&moving), node_summaries(NODES));
     assert_eq!(cluster(&moving).open_slots, 1);
 }
 
 #[test]
-fn each_node_is_believed_about_itself_and_else_who_knows_the_greater_epoch() {
+fn merging_prefers_myself_lines_then_greater_epochs() {
     // The replica of 10.0.0.3:6379 has been promoted, but only one of the two listings shows it.
-    let (master, heir) =
+    let (master, promoted) =
         ("a811017039eca875b437ec5e75ef6ca595a13e3b", "efc66127e25f6bcfd0d0dc4bf54f6290e0b8b937");
     let later: String = NODES
         .lines()
         .map(|line| match &line[..40] {
-            id if id == heir => {
-                format!("{heir} 10.0.0.1:6380@16380 master - 0 0 7 connected 2730-5460\n")
+            id if id == promoted => {
+                format!("{promoted} 10.0.0.1:6380@16380 master - 0 0 7 connected 2730-5460\n")
             }
             id if id == master => {
                 format!("{master} 10.0.0.3:6379@16379 master,fail - 0 0 2 disconnected\n")
@@ -180,7 +180,7 @@ fn each_node_is_believed_about_itself_and_else_who_knows_the_greater_epoch() {
     for text in [format!("{NODES}{later}"), format!("{later}{NODES}")] {
         let cluster = cluster(&text);
         let node = |id: &str| cluster.nodes.iter().find(|node| node.id.to_string() == id).unwrap();
-        assert_eq!(node(heir).slots().unwrap().len(), 2_731, "{text}");
+        assert_eq!(node(promoted).slots().unwrap().len(), 2_731, "{text}");
         assert_eq!(node(master).slots(), None);
     }
     let mine: String = each_line(|_, line| {
@@ -189,21 +189,21 @@ fn each_node_is_believed_about_itself_and_else_who_knows_the_greater_epoch() {
             .replacen("80 ", "80 myself,", 1)
             .replacen("81 ", "81 myself,", 1)
     });
-    assert_eq!(essence(&mine), essence(NODES), "with `myself` on every line");
+    assert_eq!(node_summaries(&mine), node_summaries(NODES), "with `myself` on every line");
 }
 
 #[test]
-fn a_node_that_does_not_know_its_address_is_where_it_was_asked() {
+fn missing_own_address_is_taken_from_the_prompt() {
     let without = NODES.replace("10.0.0.1:6379@16379 myself", ":6379@16379 myself");
-    assert_eq!(mistake(&without).0, Problem::Homeless);
+    assert_eq!(first_error(&without).0, ListingErrorKind::Homeless);
     let asked = format!("10.0.0.1:6379> cluster nodes\n{without}");
-    assert_eq!(essence(&asked), essence(NODES));
+    assert_eq!(node_summaries(&asked), node_summaries(NODES));
     let asked = format!("$ redis-cli -h 10.0.0.1 cluster nodes\n{without}");
-    assert_eq!(essence(&asked), essence(NODES));
+    assert_eq!(node_summaries(&asked), node_summaries(NODES));
 }
 
 #[test]
-fn what_is_cut_off_is_never_taken_for_whole() {
+fn truncated_listing_is_rejected() {
     let whole = NODES.trim_end();
     for end in 0..whole.len() {
         let (left, lost) = whole.split_at(end);
@@ -212,26 +212,26 @@ fn what_is_cut_off_is_never_taken_for_whole() {
         let only_replicas = lost.trim().lines().all(|line| line.contains(" slave "));
         assert_eq!(read(left).is_ok(), at_end_of_line && only_replicas, "{left}");
     }
-    assert!(matches!(mistake(&NODES[..NODES.find("6380@").unwrap()]), (Problem::CutOff(_), _)));
+    assert!(matches!(first_error(&NODES[..NODES.find("6380@").unwrap()]), (ListingErrorKind::CutOff(_), _)));
     let without_first: String = NODES.lines().skip(1).map(|line| format!("{line}\n")).collect();
-    let (problem, place) = mistake(&without_first);
-    assert_eq!(problem, Problem::NoMaster);
+    let (problem, place) = first_error(&without_first);
+    assert_eq!(problem, ListingErrorKind::NoMaster);
     assert!(place.starts_with("3a46bb8f"), "{place}");
 }
 
 #[test]
-fn what_is_no_listing_is_named() {
+fn other_input_is_identified_in_the_error() {
     let is =
-        |text: &str, command| assert_eq!(mistake(text).0, Problem::OtherCommand(command), "{text}");
+        |text: &str, command| assert_eq!(first_error(text).0, ListingErrorKind::OtherCommand(command), "{text}");
     is("cluster_state:ok\r\ncluster_slots_assigned:16384\r\n", "CLUSTER INFO");
     is("# Server\r\nredis_version:6.2.3\r\nos:Linux 5.15\r\n", "INFO");
-    assert_eq!(mistake("Hello\nworld\n"), (Problem::NoNodes, "Hello"));
+    assert_eq!(first_error("Hello\nworld\n"), (ListingErrorKind::NoNodes, "Hello"));
     let amid = |line: &str| NODES.replacen('\n', &format!("\n{line}\n"), 1);
-    assert_eq!(mistake(&amid("10.0.0.1:6379@16379 slave")).0, Problem::NoNode);
+    assert_eq!(first_error(&amid("10.0.0.1:6379@16379 slave")).0, ListingErrorKind::NoNode);
     let remark = cluster(&amid("the next one is new"));
     assert_eq!(remark.notes, ["ignored line 2 as a comment: the next one is new"]);
     let short = NODES.replacen("b6635ace8b", "", 1);
-    assert!(matches!(mistake(&short), (Problem::NoId, place) if place.len() == 30));
+    assert!(matches!(first_error(&short), (ListingErrorKind::NoId, place) if place.len() == 30));
 }
 
 #[test]
@@ -246,10 +246,10 @@ fn two_clusters_are_not_joined() {
         .collect();
     let other = other.replace("10.0.0.", "10.9.0.");
     assert_eq!(cluster(&other).nodes.len(), 6);
-    assert_eq!(mistake(&format!("{NODES}{other}")).0, Problem::TwoClusters);
+    assert_eq!(first_error(&format!("{NODES}{other}")).0, ListingErrorKind::TwoClusters);
     assert_eq!(
-        mistake(&format!("{NODES}\n$ redis-cli cluster nodes\n{other}")).0,
-        Problem::TwoClusters
+        first_error(&format!("{NODES}\n$ redis-cli cluster nodes\n{other}")).0,
+        ListingErrorKind::TwoClusters
     );
 }
 
@@ -265,27 +265,27 @@ fn a_scenario_takes_a_listing_from_a_file_or_as_text() {
         );
         scenario::load_with("a.toml", text.as_bytes(), &[], &files)
     };
-    let said = |rejected: Box<scenario::diagnostic::Rejected>| rejected.render();
+    let render = |rejected: Box<scenario::diagnostic::Rejected>| rejected.render();
     let inline = format!("'''\n{NODES}'''");
     let ends = ["\"nodes.txt\"", &inline].map(|nodes| {
-        let plan = load(nodes, "").unwrap_or_else(|rejected| panic!("{}", said(rejected)));
+        let plan = load(nodes, "").unwrap_or_else(|rejected| panic!("{}", render(rejected)));
         let summary = runner::run(&plan, &Options::default(), &mut Silence).summary;
         assert_eq!(summary.ending, Ending::Done, "{:?}", summary.failure);
         summary.fingerprint
     });
     assert_eq!(ends[0], ends[1]);
     let zones = "zone-hosts = { a = [\"10.0.0.1\"], b = [\"10.0.0.*\"] }";
-    assert!(said(load("\"nodes.txt\"", zones).unwrap_err()).contains("is in two zones"));
-    assert!(said(load("\"nix.txt\"", "").unwrap_err()).contains("there is none"));
+    assert!(render(load("\"nodes.txt\"", zones).unwrap_err()).contains("is in two zones"));
+    assert!(render(load("\"nix.txt\"", "").unwrap_err()).contains("there is none"));
     assert!(
-        said(load("\"nodes.txt\"", "masters = 3").unwrap_err()).contains("`masters` has no effect")
+        render(load("\"nodes.txt\"", "masters = 3").unwrap_err()).contains("`masters` has no effect")
     );
     let wrong = load(&inline.replace("13653-16383", "13653-16384"), "").unwrap_err();
-    assert!(anstream::adapter::strip_str(&said(wrong)).to_string().contains("a.toml:12:"));
+    assert!(anstream::adapter::strip_str(&render(wrong)).to_string().contains("a.toml:12:"));
 }
 
 #[test]
-fn who_is_listed_as_failed_does_not_run() {
+fn node_listed_as_failed_starts_stopped() {
     let dead = NODES.replace("10.0.0.2:6379@16379 slave", "10.0.0.2:6379@16379 slave,fail");
     let steps = "[\"expect 10.0.0.2:6379 stopped\", \"expect all sees 10.0.0.2:6379 fail\", \"expect cluster ok\", \"start 10.0.0.2:6379\", \"wait until all sees 10.0.0.2:6379 ok within 1m\"]";
     for start in ["settled", "cold"] {
@@ -301,7 +301,7 @@ fn who_is_listed_as_failed_does_not_run() {
 
 #[test]
 fn the_scenario_of_a_listing_works() {
-    let text = draft::of("nodes.txt", NODES.as_bytes()).unwrap();
+    let text = draft::from_listing("nodes.txt", NODES.as_bytes()).unwrap();
     assert!(text.contains("kill 10.0.0.1:6379"), "{text}");
     let plan = scenario::load("draft.toml", text.as_bytes(), &[]);
     let plan = plan.unwrap_or_else(|rejected| panic!("{}\n{text}", rejected.render()));

@@ -15,14 +15,14 @@ fn file(name: &str) -> String {
 }
 
 #[track_caller]
-fn assert_refused(output: &Output, says: &str) {
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(said.contains(says), "{said}");
+fn assert_refused(output: &Output, message: &str) {
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(2), "{stderr}");
+    assert!(stderr.contains(message), "{stderr}");
 }
 
 #[test]
-fn the_same_scenario_gives_the_same_page_which_needs_nothing_else() {
+fn page_is_deterministic_and_self_contained() {
     let scenario = common::path("scenarios/master_dies.toml");
     let pages = ["page-1.html", "page-2.html"].map(|name| {
         let (scenario, output) = (scenario.to_str().unwrap(), file(name));
@@ -36,7 +36,7 @@ fn the_same_scenario_gives_the_same_page_which_needs_nothing_else() {
 }
 
 #[test]
-fn no_text_of_a_scenario_ends_the_data() {
+fn scenario_text_cannot_close_the_script_element() {
     let (scenario, output) = (file("page-title.toml"), file("page-title.html"));
     let text = "title = '</script><!--<script>'\n[cluster]\nmasters = 3\nformed = true\n[script]\nsteps = ['kill 7000']\n";
     std::fs::write(&scenario, text).unwrap();
@@ -47,14 +47,14 @@ fn no_text_of_a_scenario_ends_the_data() {
 }
 
 #[test]
-fn what_cannot_be_written_or_drawn_is_said_before_anything_runs() {
+fn invalid_output_or_options_are_rejected() {
     let scenario = common::path("scenarios/master_dies.toml");
     let scenario = scenario.to_str().unwrap();
     assert_refused(&page(scenario, &file("no/such/folder.html"), &[]), "error: cannot write ");
     assert_refused(&page(scenario, "/dev/full", &[]), "error: cannot write /dev/full: No space");
-    let stranger = page(scenario, &file("stranger.html"), &["--nodes", "7000,9999"]);
-    assert_refused(&stranger, "`--nodes 9999`: no such node");
-    assert_refused(&stranger, "one of: 7000, 7001, 7002, 7003, 7004, 7005");
+    let unknown_node = page(scenario, &file("stranger.html"), &["--nodes", "7000,9999"]);
+    assert_refused(&unknown_node, "`--nodes 9999`: no such node");
+    assert_refused(&unknown_node, "one of: 7000, 7001, 7002, 7003, 7004, 7005");
     let wrong = page(scenario, &file("wrong.html"), &["--beside", "cluster.master=5"]);
     assert_refused(&wrong, "unknown key `master`");
     let missing = page(scenario, &file("missing.html"), &["--beside", "no-such.toml"]);
@@ -68,7 +68,7 @@ fn left_out(html: &str) -> usize {
 
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all page:: -- --ignored"]
-fn of_a_large_cluster_there_are_the_shards_in_which_something_happens() {
+fn large_cluster_shows_only_affected_shards() {
     let scenario = file("page-large.toml");
     let text = "[cluster]\nmasters = 101\nreplicas-per-master = 1\nformed = true\n\
                 [script]\nsteps = ['kill 7000', 'wait until 7101 sees 7000 fail within 1m']\n";
@@ -87,7 +87,7 @@ fn of_a_large_cluster_there_are_the_shards_in_which_something_happens() {
 }
 
 #[test]
-fn two_runs_stand_side_by_side() {
+fn beside_embeds_a_second_run() {
     let scenario = common::path("scenarios/node_down.toml");
     let (scenario, output) = (scenario.to_str().unwrap(), file("page-two.html"));
     assert!(page(scenario, &output, &["--beside", "seed=2"]).status.success());
@@ -97,7 +97,7 @@ fn two_runs_stand_side_by_side() {
 }
 
 #[test]
-fn slots_that_move_with_all_their_keys_begin_to_and_arrive_or_fail() {
+fn atomic_slot_migrations_show_their_start_and_end() {
     let (scenario, output) =
         (common::path("scenarios/destination_dies.toml"), file("page-move.html"));
     assert!(page(scenario.to_str().unwrap(), &output, &[]).status.success());

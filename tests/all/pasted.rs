@@ -7,7 +7,7 @@ fn printed(name: &str) -> String {
     common::run(&common::load(&format!("tests/data/pasted/{name}.toml"), &[])).0
 }
 
-fn is_as_before(name: &str) {
+fn assert_matches_snapshot(name: &str) {
     let mut settings = insta::Settings::clone_current();
     settings.set_snapshot_path("../../snapshots/pasted");
     settings.set_prepend_module_to_snapshot(false);
@@ -16,20 +16,20 @@ fn is_as_before(name: &str) {
 }
 
 #[test]
-fn a_file_means_the_same_however_it_was_saved() {
-    is_as_before("word_processor");
+fn encoding_and_line_endings_do_not_matter() {
+    assert_matches_snapshot("word_processor");
     for name in ["utf_16", "utf_16_big_endian", "old_mac", "code_block"] {
         assert_eq!(printed(name), printed("word_processor"), "{name}");
     }
 }
 
 #[test]
-fn lines_of_a_runbook_do_what_they_do_at_a_terminal() {
-    is_as_before("runbook");
+fn runbook_lines_behave_as_in_a_shell() {
+    assert_matches_snapshot("runbook");
 }
 
 #[test]
-fn nobodys_text_reaches_a_terminal_as_an_escape_sequence() {
-    is_as_before("escapes");
+fn control_characters_are_escaped_in_the_transcript() {
+    assert_matches_snapshot("escapes");
     assert!(printed("escapes").chars().all(|c| !c.is_control() || c == '\n'));
 }

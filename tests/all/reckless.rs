@@ -17,10 +17,10 @@ const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const NODES: u32 = 6;
 /// How many times the cluster is restarted from its corrupted files.
 const ROUNDS: u32 = 4;
-const DEEDS: u32 = 60;
+const ACTIONS_PER_ROUND: u32 = 60;
 
 /// Command templates. A word that starts with `#` is replaced with a random value of that kind.
-const SENTENCES: &[&str] = &[
+const TEMPLATES: &[&str] = &[
     "#command #any",
     "#command #any #any",
     "#command #any #any #any",
@@ -212,7 +212,7 @@ const KEYS: &[&str] = &["a", "b", "{a}b", "{a}c", "foo", "key:1", "list", "set",
 /// Generates random commands, using the command names, config options and node IDs that the servers
 /// report.
 struct Administrator {
-    draws: SmallStream,
+    rng: SmallStream,
     commands: Vec<String>,
     options: Vec<String>,
     ids: Vec<String>,
@@ -220,29 +220,29 @@ struct Administrator {
 
 impl Administrator {
     fn one_in(&mut self, chances: u32) -> bool {
-        self.draws.below(chances) == 0
+        self.rng.below(chances) == 0
     }
 
     fn pick(&mut self, words: &[&str]) -> String {
-        words[self.draws.below(words.len() as u32) as usize].to_owned()
+        words[self.rng.below(words.len() as u32) as usize].to_owned()
     }
 
     fn word(&mut self, word: &str) -> String {
-        let learned = |draws: &mut SmallStream, words: &[String]| {
-            words.get(draws.below(words.len().max(1) as u32) as usize).cloned().unwrap_or_default()
+        let learned = |rng: &mut SmallStream, words: &[String]| {
+            words.get(rng.below(words.len().max(1) as u32) as usize).cloned().unwrap_or_default()
         };
         match word {
-            "#command" => learned(&mut self.draws, &self.commands),
-            "#option" => learned(&mut self.draws, &self.options),
-            "#node" => learned(&mut self.draws, &self.ids),
+            "#command" => learned(&mut self.rng, &self.commands),
+            "#option" => learned(&mut self.rng, &self.options),
+            "#node" => learned(&mut self.rng, &self.ids),
             "#number" => self.pick(NUMBERS),
             "#number-#number" => format!("{}-{}", self.pick(NUMBERS), self.pick(NUMBERS)),
             "#word" => self.pick(WORDS),
             "#key" => self.pick(KEYS),
             "#slot" if self.one_in(8) => self.pick(NUMBERS),
-            "#slot" => [0, 1, 5_460, 5_461, 16_383][self.draws.below(5) as usize].to_string(),
+            "#slot" => [0, 1, 5_460, 5_461, 16_383][self.rng.below(5) as usize].to_string(),
             "#port" if self.one_in(4) => self.pick(NUMBERS),
-            "#port" => (7_000 + self.draws.below(NODES + 1)).to_string(),
+            "#port" => (7_000 + self.rng.below(NODES + 1)).to_string(),
             "#any" => {
                 let kinds = ["#command", "#option", "#node", "#number", "#word", "#key", "#slot"];
                 let kind = self.pick(&kinds);
@@ -252,25 +252,25 @@ impl Administrator {
         }
     }
 
-    fn sentence(&mut self) -> Vec<String> {
-        let sentence = self.pick(SENTENCES);
-        sentence.split(' ').map(|word| self.word(word)).collect()
+    fn command(&mut self) -> Vec<String> {
+        let template = self.pick(TEMPLATES);
+        template.split(' ').map(|word| self.word(word)).collect()
     }
 
     /// Randomly corrupts a few words and lines of a nodes.conf.
     fn edit(&mut self, text: &str) -> String {
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
-        for _ in 0..self.draws.below(4) {
-            let at = self.draws.below(lines.len().max(1) as u32) as usize;
+        for _ in 0..self.rng.below(4) {
+            let at = self.rng.below(lines.len().max(1) as u32) as usize;
             let Some(line) = lines.get(at).cloned() else { break };
             let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            let word = self.draws.below(words.len() as u32) as usize;
-            match self.draws.below(8) {
+            let word = self.rng.below(words.len() as u32) as usize;
+            match self.rng.below(8) {
                 0 => lines.insert(0, line),
                 1 => drop(lines.remove(at)),
                 2 => words.push(self.word("#any")),
                 3 => drop(words.remove(word)),
-                4 => words[word] = words[self.draws.below(words.len() as u32) as usize].clone(),
+                4 => words[word] = words[self.rng.below(words.len() as u32) as usize].clone(),
                 _ => words[word] = self.word("#any"),
             }
             if let Some(line) = lines.get_mut(at) {
@@ -330,11 +330,11 @@ fn texts(reply: Option<Reply>) -> Vec<String> {
 impl Administrator {
     /// Performs one random action: a clock jump, starting the stopped nodes, or a few commands.
     fn act(&mut self, world: &mut World) {
-        let node = NodeNo(self.draws.below(NODES));
-        match self.draws.below(12) {
+        let node = NodeNo(self.rng.below(NODES));
+        match self.rng.below(12) {
             0 => {
                 let far =
-                    [1, 3_600, 86_400, 400_000_000, 4_000_000_000][self.draws.below(5) as usize];
+                    [1, 3_600, 86_400, 400_000_000, 4_000_000_000][self.rng.below(5) as usize];
                 let by = if self.one_in(2) { far } else { -far };
                 println!("{} clock {} by {by}s", world.now().0, node.0);
                 let _ = world.jump_clock(node, by * 1_000_000);
@@ -345,8 +345,8 @@ impl Administrator {
             }
             _ => {
                 let client = world.client_connect(LOCALHOST, 7_000 + node.0 as u16);
-                for _ in 0..=self.draws.below(3) {
-                    let words = self.sentence();
+                for _ in 0..=self.rng.below(3) {
+                    let words = self.command();
                     println!("{} {} {words:?}", world.now().0, 7_000 + node.0);
                     world.client_send(client, args(words.iter().map(String::as_str)));
                 }
@@ -368,7 +368,7 @@ impl Administrator {
     }
 }
 
-fn play(seed: u64) {
+fn run_seed(seed: u64) {
     println!("seed {seed}");
     let mut world = self::world(seed, None);
     start_all(&mut world);
@@ -378,15 +378,15 @@ fn play(seed: u64) {
         texts(ask(&mut world, 0, &["config", "get", "*"])).into_iter().step_by(2).collect();
     let nodes = texts(ask(&mut world, 0, &["cluster", "nodes"])).concat();
     let ids = nodes.lines().filter_map(|line| Some(line.split_once(' ')?.0.to_owned())).collect();
-    let draws = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
-    let mut administrator = Administrator { draws, commands, options, ids };
+    let rng = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
+    let mut administrator = Administrator { rng, commands, options, ids };
     assert!(administrator.commands.len() > 200 && administrator.options.len() > 50);
     assert_eq!(administrator.ids.len() as u32, NODES - 1);
     (0..NODES).for_each(|node| drop(ask(&mut world, node, &["cluster", "saveconfig"])));
     for round in 1..=ROUNDS {
-        for _ in 0..DEEDS {
+        for _ in 0..ACTIONS_PER_ROUND {
             administrator.act(&mut world);
-            let pause = administrator.draws.span(Span::ZERO, Span::millis(700));
+            let pause = administrator.rng.span(Span::ZERO, Span::millis(700));
             if world.run_until(world.now() + pause).is_err() {
                 break;
             }
@@ -399,14 +399,14 @@ fn play(seed: u64) {
 }
 
 /// Runs all seeds, continuing after a panic, and reports the seeds that failed.
-fn play_all(seeds: impl Iterator<Item = u64>) {
-    let failed: Vec<u64> = seeds.filter(|&seed| catch_unwind(|| play(seed)).is_err()).collect();
+fn run_seeds(seeds: impl Iterator<Item = u64>) {
+    let failed: Vec<u64> = seeds.filter(|&seed| catch_unwind(|| run_seed(seed)).is_err()).collect();
     assert!(failed.is_empty(), "the simulator panicked with seeds {failed:?}");
 }
 
 #[test]
-fn whatever_is_typed_takes_single_nodes_at_most() {
-    play_all(0..6);
+fn random_administration_never_panics() {
+    run_seeds(0..6);
 }
 
 #[test]
@@ -415,8 +415,8 @@ fn whatever_is_typed_takes_single_nodes_at_most() {
     clippy::disallowed_methods,
     reason = "`SEEDS=1000-9000` selects other seeds for a longer run"
 )]
-fn whatever_is_typed_takes_single_nodes_at_most_many_times() {
+fn long_random_administration_never_panics() {
     let seeds = std::env::var("SEEDS").unwrap_or_default();
     let (first, last) = seeds.split_once('-').unwrap_or(("100", "1000"));
-    play_all(first.parse().unwrap()..last.parse().unwrap());
+    run_seeds(first.parse().unwrap()..last.parse().unwrap());
 }

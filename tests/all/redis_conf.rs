@@ -26,15 +26,15 @@ fn configured(conf: &str) -> Result<(Config, Vec<String>), String> {
 
 #[track_caller]
 fn notes(conf: &str) -> String {
-    configured(conf).unwrap_or_else(|said| panic!("{said}")).1.join("\n")
+    configured(conf).unwrap_or_else(|error| panic!("{error}")).1.join("\n")
 }
 
 #[test]
-fn a_redis_conf_is_read_as_it_is() {
+fn redis_conf_loads_unmodified() {
     let conf = "# a comment\r\n\r\n  port 6379\nbind 10.0.0.1\nAppendOnly yes\nsave 900 1\nsave 300 10\n\
                 include /etc/redis/common.conf\nlogfile \"\"\ntls-port 6380\nio-threads 4\nlatency-tracking yes\n\
                 rename-command FLUSHALL \"\"\nrename-command KEYS \"\"\nrequirepass secret\n";
-    let (config, notes) = configured(conf).unwrap_or_else(|said| panic!("{said}"));
+    let (config, notes) = configured(conf).unwrap_or_else(|error| panic!("{error}"));
     assert!(config.appendonly && config.port == 7_000);
     assert_eq!((config.node_timeout.0, config.save.len()), (3_000, 2));
     let note = "redis.conf: not modelled: tls-port, latency-tracking, rename-command, requirepass";
@@ -43,24 +43,24 @@ fn a_redis_conf_is_read_as_it_is() {
 }
 
 #[test]
-fn a_mistake_in_a_redis_conf_is_shown_there() {
-    let said = |conf: &str| configured(conf).unwrap_err();
-    let slip = said("appendonly yes\nclutser-node-timeout 5000\n");
+fn errors_point_into_the_redis_conf() {
+    let error = |conf: &str| configured(conf).unwrap_err();
+    let typo = error("appendonly yes\nclutser-node-timeout 5000\n");
     assert!(
-        slip.contains("redis.conf:2:1") && slip.contains("did you mean `cluster-node-timeout`?"),
-        "{slip}"
+        typo.contains("redis.conf:2:1") && typo.contains("did you mean `cluster-node-timeout`?"),
+        "{typo}"
     );
-    assert!(said("appendonly maybe\n").contains("invalid value `maybe` for `appendonly`"));
-    assert!(said("appendfsync sometimes\n").contains("invalid value `sometimes` for `appendfsync`"));
-    assert!(said("save 900 1\nsave 60\n").contains("redis.conf:2:6"));
-    assert!(said("save \"900\n").contains("unbalanced quotes in redis.conf"));
-    assert!(said("\ninclude nowhere.conf\n").contains("redis.conf:2:1"));
-    assert!(said("include loop.conf\n").contains("recursive `include`"));
-    assert!(said("appendonly yes\n{ port: 6379 }\n").contains("invalid line in redis.conf"));
+    assert!(error("appendonly maybe\n").contains("invalid value `maybe` for `appendonly`"));
+    assert!(error("appendfsync sometimes\n").contains("invalid value `sometimes` for `appendfsync`"));
+    assert!(error("save 900 1\nsave 60\n").contains("redis.conf:2:6"));
+    assert!(error("save \"900\n").contains("unbalanced quotes in redis.conf"));
+    assert!(error("\ninclude nowhere.conf\n").contains("redis.conf:2:1"));
+    assert!(error("include loop.conf\n").contains("recursive `include`"));
+    assert!(error("appendonly yes\n{ port: 6379 }\n").contains("invalid line in redis.conf"));
 }
 
 #[test]
-fn directives_of_other_versions_and_modules_are_named_once() {
+fn unknown_directives_are_reported_once() {
     let conf = "array-slice-size 4096\narray-sparse-kmax 10\narray-sparse-kmin 5\nserver-cpulist 0-7\n\
                 array-slice-size 1\nsearch-timeout 500\nsome-directive-of-next-year a b c\n";
     assert_eq!(
@@ -71,7 +71,7 @@ fn directives_of_other_versions_and_modules_are_named_once() {
 }
 
 #[test]
-fn values_of_later_versions_are_no_mistakes_where_they_make_no_difference() {
+fn newer_values_of_irrelevant_directives_are_accepted() {
     let conf = "activedefrag yes\nmaxmemory-policy allkeys-lrm\nloglevel nothing\nnotify-keyspace-events nE\n\
                 repl-diskless-load flushdb\nio-threads 256\n";
     assert_eq!(
@@ -82,7 +82,7 @@ fn values_of_later_versions_are_no_mistakes_where_they_make_no_difference() {
 }
 
 #[test]
-fn save_lines_add_up_as_in_a_server() {
+fn save_directives_accumulate() {
     // The expected values are the CONFIG GET replies of 6.2.14, except for the last case, whose
     // syntax only later versions accept.
     for (conf, points) in [
@@ -96,13 +96,13 @@ fn save_lines_add_up_as_in_a_server() {
         ("appendonly yes\n", "3600 1 300 100 60 10000"),
         ("save 900 1 300 10\n", "900 1 300 10"),
     ] {
-        let (config, _) = configured(conf).unwrap_or_else(|said| panic!("{said}"));
+        let (config, _) = configured(conf).unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(config.get("save").as_deref(), Some(points), "{conf}");
     }
 }
 
 #[test]
-fn a_pattern_includes_all_files_that_fit_by_name() {
+fn include_glob_loads_files_in_name_order() {
     let (config, notes) = configured("include conf.d/*.conf\n").unwrap();
     assert_eq!((config.node_timeout.0, config.appendonly), (2_000, true));
     assert_eq!(notes, [""; 0]);
@@ -113,7 +113,7 @@ fn a_pattern_includes_all_files_that_fit_by_name() {
 }
 
 #[test]
-fn a_long_redis_conf_takes_time_in_proportion() {
+fn large_redis_conf_loads_in_linear_time() {
     // This takes minutes if duplicate detection or the spelling suggestions are quadratic.
     let saves: String = (1..=30_000).map(|second| format!("save {second} 1\n")).collect();
     let unknown: String =

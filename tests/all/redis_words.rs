@@ -77,7 +77,7 @@ fn assert_synonyms(verb: &str, table: &[(&str, &str)]) {
 }
 
 #[test]
-fn conditions_accept_the_words_of_redis() {
+fn conditions_accept_redis_terms() {
     let table = [
         (
             "7005 sees 7005 master",
@@ -177,7 +177,7 @@ fn conditions_accept_the_words_of_redis() {
 }
 
 #[test]
-fn steps_accept_the_words_of_an_operator() {
+fn steps_accept_synonyms() {
     let table = [
         ("wait 5s", "sleep 5; sleep 5s; wait 5 seconds; wait for 5s; Wait 5sec"),
         (
@@ -218,7 +218,7 @@ fn steps_accept_the_words_of_an_operator() {
 }
 
 #[test]
-fn a_wording_with_two_meanings_gets_the_exact_steps_as_a_hint() {
+fn ambiguous_step_gets_a_hint() {
     for (step, hint) in [
         ("expect 7002 is down", "`7002 stopped` tests the process; `7002 is fail`"),
         ("expect 7002 is pfail", "sees 7002 pfail"),
@@ -324,7 +324,7 @@ fn a_redis_command_runs_on_the_named_or_first_running_node() {
 }
 
 #[test]
-fn questions_and_the_control_port_accept_the_same_words() {
+fn questions_and_control_port_accept_synonyms() {
     let plan = plan(&["wait 1s"]);
     let question = |text| Question::parse(text, &plan).unwrap();
     assert_eq!(question("7000 sees 7002 fail?"), question("7000 sees 7002 pfail"));
@@ -388,7 +388,7 @@ fn keys_accept_common_spellings() {
 }
 
 #[test]
-fn all_errors_of_a_file_come_in_one_round() {
+fn all_errors_are_reported_at_once() {
     let head = format!("titel = 'x'\nlimit = 1h\n{CLUSTER}version = 'banana'\n{EXTRA_NODE}");
     let steps = [
         "expect 7000 sleeps",
@@ -418,7 +418,7 @@ fn all_errors_of_a_file_come_in_one_round() {
 }
 
 #[test]
-fn a_cluster_is_formed_only_if_the_script_cannot_mean_otherwise() {
+fn formed_is_inferred_only_if_unambiguous() {
     let head = "[cluster]\nmasters = 3\n";
     let is_formed = |steps: &[&str]| load(&text(head, steps)).formation.is_some();
     assert!(is_formed(&["kill 7002", "start 7002"]));
@@ -432,7 +432,7 @@ fn a_cluster_is_formed_only_if_the_script_cannot_mean_otherwise() {
 }
 
 #[test]
-fn the_first_scenario_of_a_newcomer_runs_with_notes() {
+fn first_scenario_runs_with_notes() {
     let plan = case("owners_words");
     assert!(plan.notes[0].contains("assuming `formed = true`"));
     let transcript = passes(&plan);
@@ -452,7 +452,7 @@ fn a_question_mark_after_fail_means_pfail() {
 }
 
 #[test]
-fn an_expectation_straight_after_a_fault_says_to_wait() {
+fn expect_right_after_a_fault_suggests_waiting() {
     for fault in ["kill 7002", "isolate 7002"] {
         let hint = failure(&plan(&[fault, "expect 7005 is master"])).hint.unwrap();
         assert!(
@@ -464,7 +464,7 @@ fn an_expectation_straight_after_a_fault_says_to_wait() {
 }
 
 #[test]
-fn a_reshard_straight_after_add_node_says_to_wait() {
+fn reshard_right_after_add_node_suggests_waiting() {
     let add = ["start 7006", "redis-cli --cluster add-node 127.0.0.1:7006 127.0.0.1:7000"];
     let with =
         |steps: &[&str]| load(&text(&format!("{CLUSTER}{EXTRA_NODE}"), &[&add, steps].concat()));
@@ -490,7 +490,7 @@ fn a_reshard_straight_after_add_node_says_to_wait() {
 }
 
 #[test]
-fn a_failed_condition_reports_the_true_state_whether_negated_or_not() {
+fn failed_condition_reports_the_actual_state() {
     assert_eq!(
         failure(&case("not_nodes_agree_says_no_node_runs")).label,
         "found: 7000, 7001, 7002 agree"
@@ -581,7 +581,7 @@ fn conditions_joined_by_and_must_all_hold() {
 }
 
 #[test]
-fn a_range_of_slots_has_an_owner_only_if_every_slot_has_it() {
+fn slot_range_condition_checks_every_slot() {
     passes(&plan(&["expect 7000 owns slots 0-5460", "expect not slots 0-5461 belong to 7000"]));
     let label = found(&["expect 7001 owns slots 5461-11000"]);
     assert!(label.contains("slot 10923") && label.contains("7002"), "{label}");
@@ -602,7 +602,7 @@ fn a_number_of_nodes_declares_empty_nodes() {
 }
 
 #[test]
-fn a_negated_report_needs_every_node_that_it_is_about() {
+fn negated_condition_requires_running_nodes() {
     assert!(found(&["kill 7000", "expect 7000 is not master"]).starts_with("found: 7000 is "));
     passes(&plan(&["kill 7000", "expect 7000 is not running", "expect not 7000 is master"]));
     passes(&plan(&["expect 7003,7004 are not masters", "expect cluster is not down"]));
@@ -612,14 +612,14 @@ fn a_negated_report_needs_every_node_that_it_is_about() {
 }
 
 #[test]
-fn a_plain_word_that_is_also_a_field_of_info_stays_a_key() {
+fn bare_word_is_a_key_even_if_info_has_the_field() {
     let plan = plan(&["expect not 7000 loading = 0", "expect 7000 info loading = 0"]);
     assert!(plan.notes[0].contains("`loading` is treated as a key"), "{:?}", plan.notes);
     passes(&plan);
 }
 
 #[test]
-fn an_id_can_be_kept_and_a_missing_one_is_an_error() {
+fn node_id_can_be_saved_in_a_variable() {
     let replace = ["let old = {7003.id}", "kill 7003", "lose disk 7003"];
     let forget = [
         "expect on 7000 cluster nodes contains {old}",
@@ -680,7 +680,7 @@ fn the_version_may_be_a_top_level_key() {
 }
 
 #[test]
-fn scenarios_in_the_words_of_a_newcomer_pass() {
+fn newcomer_scenarios_pass() {
     let files = std::fs::read_dir(common::path("tests/data/newcomer")).unwrap();
     let names: Vec<String> =
         files.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();

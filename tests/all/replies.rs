@@ -23,7 +23,7 @@ use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::time::{Span, Wall};
 
 /// A test harness that drives a single node and collects its replies.
-struct Lab {
+struct ReplyHarness {
     node: Node,
     ids: Ids,
     out: Outbox,
@@ -33,19 +33,19 @@ struct Lab {
     /// The exit time and PID of each child process.
     children: Vec<(Wall, u32)>,
     /// The replies sent to each client. `None` means that the node closed the connection.
-    said: Vec<(LinkId, Option<Vec<u8>>)>,
-    connected: BTreeMap<LinkId, Conversation>,
+    replies: Vec<(LinkId, Option<Vec<u8>>)>,
+    connected: BTreeMap<LinkId, ClientConnection>,
 }
 
 /// The client-side state of a connection.
 #[derive(Default)]
-struct Conversation {
-    typist: Typist,
+struct ClientConnection {
+    reply_types: Typist,
     last_command: Args,
 }
 
-impl Lab {
-    fn new(mode: Mode, version: Version, frames: bool) -> Lab {
+impl ReplyHarness {
+    fn new(mode: Mode, version: Version, frames: bool) -> ReplyHarness {
         let mut config = Config { mode, ..Config::of(version) };
         config.set("port", "17400").unwrap();
         config.set("cluster-node-timeout", "3000").unwrap();
@@ -64,7 +64,7 @@ impl Lab {
         out.frames = frames;
         let now = Wall(1_800_000_000_000_000);
         let node = Node::start(boot, &mut Ctx { now, ids: &mut ids, out: &mut out });
-        let mut lab = Lab {
+        let mut lab = ReplyHarness {
             node,
             ids,
             out,
@@ -72,7 +72,7 @@ impl Lab {
             next_tick: now,
             running: false,
             children: Vec::new(),
-            said: Vec::new(),
+            replies: Vec::new(),
             connected: BTreeMap::new(),
         };
         while !lab.running {
@@ -85,7 +85,7 @@ impl Lab {
 
     fn input(&mut self, input: Input<'_>) {
         self.now = self.now + Span::millis(1);
-        let Lab { node, ids, out, now, .. } = self;
+        let ReplyHarness { node, ids, out, now, .. } = self;
         node.handle(input, &mut Ctx { now: *now, ids, out });
         for effect in std::mem::take(&mut self.out.effects) {
             match effect {
@@ -93,18 +93,18 @@ impl Lab {
                 Effect::Frame(client, frame) => {
                     let mut bytes = Vec::new();
                     write_frame(frame, &mut bytes);
-                    self.said.push((client, Some(bytes)));
+                    self.replies.push((client, Some(bytes)));
                 }
                 Effect::Reply(client, reply) => {
-                    let Conversation { typist, last_command } =
+                    let ClientConnection { reply_types: typist, last_command } =
                         self.connected.get_mut(&client).unwrap();
                     let mut bytes = Vec::new();
                     write_typed_reply(&typist.type_reply(last_command, reply), &mut bytes);
-                    self.said.push((client, Some(bytes)));
+                    self.replies.push((client, Some(bytes)));
                 }
                 Effect::CloseClient(client) => {
                     self.connected.remove(&client);
-                    self.said.push((client, None));
+                    self.replies.push((client, None));
                 }
                 Effect::Fork { pid, runs } => self.children.push((self.now + runs, pid)),
                 Effect::Sleep(span) => self.now = self.now + span,
@@ -112,16 +112,16 @@ impl Lab {
                     let error = Some(CallError::Refused);
                     self.input(Input::CallDone(CallResult { replies: Vec::new(), error }));
                 }
-                Effect::Exit(Exit::Shutdown) => self.said.push((client(1), None)),
+                Effect::Exit(Exit::Shutdown) => self.replies.push((client(1), None)),
                 _ => {}
             }
         }
     }
 
     /// Sends a command from a client, connecting first if necessary.
-    fn say(&mut self, client: LinkId, words: Args) {
+    fn send(&mut self, client: LinkId, words: Args) {
         if let Entry::Vacant(unknown) = self.connected.entry(client) {
-            unknown.insert(Conversation::default());
+            unknown.insert(ClientConnection::default());
             self.input(Input::ClientAccepted(client));
         }
         if let Some(conversation) = self.connected.get_mut(&client) {
@@ -151,8 +151,8 @@ impl Lab {
 
     /// Waits for replies with the same timeouts as `record.py`: 150 ms for the first reply, then 20
     /// ms for any others.
-    fn listen(&mut self) {
-        if self.said.is_empty() {
+    fn wait_for_replies(&mut self) {
+        if self.replies.is_empty() {
             self.wait(150);
         }
         self.wait(20);
@@ -269,43 +269,43 @@ fn mask(line: &str) -> String {
 /// substituted.
 fn replay(recording: &str, version: Version, frames: bool) -> String {
     let mode = if recording.contains("#! plain") { Mode::Standalone } else { Mode::Cluster };
-    let mut lab = Lab::new(mode, version, frames);
+    let mut lab = ReplyHarness::new(mode, version, frames);
     let mut out: Vec<String> = Vec::new();
     if mode == Mode::Cluster && !recording.contains("#! fresh") {
         let slots = (0..16_384).map(|slot| slot.to_string());
         let words = ["CLUSTER", "ADDSLOTS"].map(str::to_owned).into_iter().chain(slots);
-        lab.say(client(1), args(words));
+        lab.send(client(1), args(words));
         lab.wait(4_000);
-        lab.said.clear();
+        lab.replies.clear();
     }
     for line in recording.lines() {
-        let (me, command) = match line.split_once("> ") {
+        let (sender, command) = match line.split_once("> ") {
             Some(("", command)) => (Some(client(1)), command),
             Some((name, command)) if name.len() == 1 => {
                 (Some(client(name.parse().unwrap())), command)
             }
             _ => (None, ""),
         };
-        if let Some(me) = me {
+        if let Some(me) = sender {
             out.push(line.to_owned());
-            lab.say(me, split(command));
-            lab.listen();
+            lab.send(me, split(command));
+            lab.wait_for_replies();
         } else if let Some(ms) = line.strip_prefix("wait ") {
             out.push(line.to_owned());
             lab.wait(ms.parse().unwrap());
         } else if line.starts_with('#') || line.trim().is_empty() {
             out.push(line.to_owned());
         }
-        let mut said = std::mem::take(&mut lab.said);
-        said.sort_by_key(|(to, _)| (me != Some(*to), *to));
-        for (to, reply) in said {
+        let mut replies = std::mem::take(&mut lab.replies);
+        replies.sort_by_key(|(to, _)| (sender != Some(*to), *to));
+        for (to, reply) in replies {
             let mut lines = Vec::new();
             match reply {
                 Some(reply) => render(&mut reply.as_slice(), 0, &mut lines),
                 None => lines.push("closed".to_owned()),
             }
             let prefix =
-                if me == Some(to) { String::new() } else { format!("{}< ", to.connection()) };
+                if sender == Some(to) { String::new() } else { format!("{}< ", to.connection()) };
             out.extend(lines.iter().map(|line| prefix.clone() + &mask(line)));
         }
     }
@@ -347,9 +347,9 @@ fn same(expected: &[String], actual: &[String]) -> bool {
 
 /// Replays every recording in a directory and adds mismatches to `failures`. Returns the number of
 /// commands replayed.
-fn compare(folder: &Path, version: Version, failures: &mut BTreeMap<PathBuf, String>) -> usize {
+fn compare(dir: &Path, version: Version, failures: &mut BTreeMap<PathBuf, String>) -> usize {
     let mut commands = 0;
-    for file in fs::read_dir(folder).unwrap() {
+    for file in fs::read_dir(dir).unwrap() {
         let path = file.unwrap().path();
         if path.extension().is_none_or(|extension| extension != "txt") {
             continue;
@@ -369,14 +369,14 @@ fn assert_none(failures: &BTreeMap<PathBuf, String>) {
     assert!(failures.is_empty(), "{}", report.collect::<String>());
 }
 
-fn folder() -> PathBuf {
+fn recordings_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/replies")
 }
 
 #[test]
-fn a_virtual_node_answers_what_a_real_one_answers() {
+fn replies_match_the_default_version() {
     let mut failures = BTreeMap::new();
-    let commands = compare(&folder(), Version::default(), &mut failures);
+    let commands = compare(&recordings_dir(), Version::default(), &mut failures);
     assert_none(&failures);
     assert!(commands > 1_000, "only {commands} commands were compared");
 }
@@ -384,21 +384,21 @@ fn a_virtual_node_answers_what_a_real_one_answers() {
 /// Hosts written against earlier releases do not accept frames and rely on `Typist` to recover the
 /// RESP3 types.
 #[test]
-fn the_released_typist_restores_the_types() {
+fn legacy_hosts_get_resp3_types() {
     let version = Version::named("redis-8.10").unwrap();
     for name in ["resp3.txt", "resp3_sorted_sets.txt", "resp3_streams.txt", "push_lookalikes.txt"] {
-        let expected = fs::read_to_string(folder().join("redis-8.10").join(name)).unwrap();
+        let expected = fs::read_to_string(recordings_dir().join("redis-8.10").join(name)).unwrap();
         assert_eq!(differences(&expected, &replay(&expected, version, false)), [""; 0], "{name}");
     }
 }
 
 /// Each subdirectory is named after the version that it was recorded with.
 #[test]
-fn a_node_of_a_later_version_answers_what_a_real_one_answers() {
-    let versions = Version::ALL.iter().filter(|(name, _)| folder().join(name).is_dir());
+fn replies_match_later_versions() {
+    let versions = Version::ALL.iter().filter(|(name, _)| recordings_dir().join(name).is_dir());
     let mut failures = BTreeMap::new();
     let compare =
-        |(name, version): &(_, Version)| compare(&folder().join(name), *version, &mut failures);
+        |(name, version): &(_, Version)| compare(&recordings_dir().join(name), *version, &mut failures);
     let commands: usize = versions.map(compare).sum();
     assert_none(&failures);
     assert!(commands > 700, "only {commands} commands were compared");

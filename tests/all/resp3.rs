@@ -24,15 +24,15 @@ fn read_until(client: &mut Client, end: &str) -> String {
 }
 
 #[test]
-fn a_slot_that_moves_unsubscribes_its_shard_channel_with_a_push() {
+fn slot_migration_pushes_sunsubscribe() {
     let served = serve(&["--as", "redis-8.10"]);
     let mut subscriber = Client::connect(served.port + 2);
     subscriber.stream.write_all(b"HELLO 3\r\nSSUBSCRIBE a\r\n").unwrap();
     read_until(&mut subscriber, ">3\r\n$10\r\nssubscribe\r\n$1\r\na\r\n:1\r\n");
     let mut nodes = [1, 2].map(|node| Client::connect(served.port + node));
-    let [target, source] = nodes.each_mut().map(|node| node.says(&["CLUSTER", "MYID"]));
+    let [target, source] = nodes.each_mut().map(|node| node.call(&["CLUSTER", "MYID"]));
     let set_slot = |node: &mut Client, state, id: &Reply| {
-        let reply = node.says(&["CLUSTER", "SETSLOT", "15495", state, id.text().unwrap()]);
+        let reply = node.call(&["CLUSTER", "SETSLOT", "15495", state, id.text().unwrap()]);
         assert_eq!(reply, Reply::ok());
     };
     set_slot(&mut nodes[0], "IMPORTING", &source);

@@ -17,7 +17,7 @@ fn names(directory: &str) -> Vec<String> {
 }
 
 #[track_caller]
-fn goes_well_with(scenario: &str, seed: u64) {
+fn assert_passes_with_seed(scenario: &str, seed: u64) {
     let seed = format!("seed={seed}");
     let (text, summary) = common::try_run(&common::load(scenario, &[&seed]));
     assert_eq!(summary.ending, Ending::Done, "{scenario} --set {seed}\n{text}");
@@ -47,10 +47,10 @@ fn sim_test_passes_without_arguments_and_finds_no_stale_snapshot() {
 
 #[test]
 #[ignore = "runs each scenario 50 times, which takes minutes in a debug build"]
-fn every_scenario_goes_well_with_any_seed() {
+fn every_scenario_passes_with_any_seed() {
     for name in names("scenarios").into_iter().filter(|name| name != "antirez_partitions") {
         for seed in 0..50 {
-            goes_well_with(&format!("scenarios/{name}.toml"), seed);
+            assert_passes_with_seed(&format!("scenarios/{name}.toml"), seed);
         }
     }
 }
@@ -61,13 +61,13 @@ fn every_scenario_goes_well_with_any_seed() {
 fn a_takeover_gets_a_new_epoch_8_5_1() {
     for name in names("tests/data/takeover") {
         for seed in 1..=5 {
-            goes_well_with(&format!("tests/data/takeover/{name}.toml"), seed);
+            assert_passes_with_seed(&format!("tests/data/takeover/{name}.toml"), seed);
         }
     }
 }
 
 #[test]
-fn every_weakness_that_was_found_is_short_and_breaks_an_invariant_at_last() {
+fn findings_are_short_and_end_in_a_violation() {
     let names = names("scenarios/found");
     assert!(names.len() >= 16, "scenarios are missing");
     for name in names {

@@ -13,12 +13,12 @@ use redis_cluster_sim::resp::{Reply, args};
 use crate::support::served::{Client, serve, serve_at};
 
 #[test]
-fn a_client_writes_on_after_a_failover_that_takes_no_time() {
+fn client_survives_a_fast_forwarded_failover() {
     let mut served = serve(&[]);
     let [master, replica] = [served.port, served.port + 3];
     let mut client = Client::connect(master);
     // The key `b` hashes to a slot of the first master.
-    assert_eq!(client.says(&["SET", "b", "apples"]), Reply::ok());
+    assert_eq!(client.call(&["SET", "b", "apples"]), Reply::ok());
     let begun = Instant::now();
     assert_eq!(served.sim(&format!("kill {master} for 30s")), Reply::ok());
     assert!(client.is_closed());
@@ -27,16 +27,16 @@ fn a_client_writes_on_after_a_failover_that_takes_no_time() {
     let waited = served.sim(&format!("wait until {replica} sees {replica} master within 20s"));
     assert!(matches!(&waited, Reply::Status(text) if text.starts_with("OK after ")), "{waited:?}");
     let mut client = Client::connect(replica);
-    assert_eq!(client.says(&["GET", "b"]), Reply::bulk("apples"));
+    assert_eq!(client.call(&["GET", "b"]), Reply::bulk("apples"));
     assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
     // Resetting discards the data and closes client connections.
     assert_eq!(served.sim("reset"), Reply::ok());
     assert!(client.is_closed());
-    assert_eq!(Client::connect(master).says(&["GET", "b"]), Reply::Nil);
+    assert_eq!(Client::connect(master).call(&["GET", "b"]), Reply::Nil);
 }
 
 #[test]
-fn a_command_behind_two_dashes_is_told_the_ports_and_its_exit_code_is_passed_on() {
+fn wrapped_command_gets_ports_and_sets_the_exit_code() {
     let script = "test redis://127.0.0.1:$((SIM_PORT+1)) = $REDIS_URL && exit 7";
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
     let output = command.args(["serve", "--port", "0", "--", "sh", "-c", script]).output().unwrap();
@@ -44,29 +44,29 @@ fn a_command_behind_two_dashes_is_told_the_ports_and_its_exit_code_is_passed_on(
 }
 
 #[test]
-fn a_port_that_is_taken_is_named_with_the_option_that_helps() {
+fn port_in_use_suggests_port_0() {
     let served = serve(&[]);
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
     let output = command.args(["serve", "--port", &served.port.to_string()]).output().unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(said.contains(&format!("port {} of 127.0.0.1", served.port - 1)), "{said}");
-    assert!(said.contains("--port 0"), "{said}");
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(2), "{stderr}");
+    assert!(stderr.contains(&format!("port {} of 127.0.0.1", served.port - 1)), "{stderr}");
+    assert!(stderr.contains("--port 0"), "{stderr}");
 }
 
 #[test]
-fn what_is_wrong_on_the_control_port_says_why() {
+fn control_port_errors_explain_the_problem() {
     let mut served = serve(&[]);
     let error = |reply: Reply| reply.error().unwrap_or_else(|| panic!("{reply:?}")).to_owned();
     assert!(error(served.sim("kill 9")).contains("unknown node"), "kill 9");
     let port = served.port;
     let unmet = error(served.sim(&format!("expect {} sees {port} fail", port + 1)));
     assert!(unmet.starts_with("UNMET "), "{unmet}");
-    assert!(error(served.control.says(&["SET", "a", "b"])).contains("SIM HELP"), "SET");
+    assert!(error(served.control.call(&["SET", "a", "b"])).contains("SIM HELP"), "SET");
 }
 
 #[test]
-fn a_web_page_is_cut_off() {
+fn http_request_is_disconnected() {
     let served = serve(&[]);
     for port in [served.port, served.port - 1] {
         let mut browser = Client::connect(port);
@@ -74,15 +74,15 @@ fn a_web_page_is_cut_off() {
         browser.stream.write_all(request).unwrap();
         assert!(browser.is_closed());
     }
-    assert_eq!(Client::connect(served.port).says(&["PING"]), Reply::Status("PONG".to_owned()));
+    assert_eq!(Client::connect(served.port).call(&["PING"]), Reply::Status("PONG".to_owned()));
 }
 
 #[test]
-fn a_client_that_reads_nothing_holds_up_no_other() {
+fn slow_reader_does_not_block_other_clients() {
     let served = serve(&[]);
     let mut client = Client::connect(served.port);
     let long = "x".repeat(100_000);
-    assert_eq!(client.says(&["SET", "b", &long]), Reply::ok());
+    assert_eq!(client.call(&["SET", "b", &long]), Reply::ok());
     let mut greedy = Client::connect(served.port);
     greedy.stream.set_write_timeout(Some(Duration::from_millis(200))).unwrap();
     let mut bytes = Vec::new();
@@ -90,12 +90,12 @@ fn a_client_that_reads_nothing_holds_up_no_other() {
     // Request 200 MB of replies and never read them.
     let _ = greedy.stream.write_all(&bytes.repeat(2_000));
     let begun = Instant::now();
-    assert_eq!(client.says(&["PING"]), Reply::Status("PONG".to_owned()));
+    assert_eq!(client.call(&["PING"]), Reply::Status("PONG".to_owned()));
     assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
 }
 
 #[test]
-fn a_command_without_an_end_is_cut_off() {
+fn oversized_command_is_disconnected() {
     let served = serve(&[]);
     let mut endless = Client::connect(served.port);
     endless.stream.write_all(b"*3\r\n$3\r\nSET\r\n$1\r\nb\r\n$500000000\r\n").unwrap();
@@ -103,15 +103,15 @@ fn a_command_without_an_end_is_cut_off() {
     let sent = (0..200).take_while(|_| endless.stream.write_all(&piece).is_ok()).count();
     assert!((60..150).contains(&sent), "{sent} MB");
     let mut client = Client::connect(served.port);
-    assert_eq!(client.says(&["PING"]), Reply::Status("PONG".to_owned()));
+    assert_eq!(client.call(&["PING"]), Reply::Status("PONG".to_owned()));
 }
 
 #[test]
-fn a_node_that_is_cut_off_from_clients_is_silent_for_them_alone() {
+fn client_partition_does_not_affect_the_bus() {
     let mut served = serve(&[]);
     let [port, other] = [served.port, served.port + 1];
     let mut client = Client::connect(port);
-    assert_eq!(client.says(&["PING"]), Reply::Status("PONG".to_owned()));
+    assert_eq!(client.call(&["PING"]), Reply::Status("PONG".to_owned()));
     assert_eq!(served.sim(&format!("cut clients <-> {port}")), Reply::ok());
     client.stream.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
     let mut bytes = Vec::new();
@@ -127,25 +127,25 @@ fn a_node_that_is_cut_off_from_clients_is_silent_for_them_alone() {
     assert_eq!(served.sim(&format!("expect {other} sees {port} connected")), Reply::ok());
     assert_eq!(served.sim(&format!("heal clients <-> {port}")), Reply::ok());
     client.stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
-    assert_eq!(client.hears(), Reply::Status("PONG".to_owned()));
+    assert_eq!(client.receive(), Reply::Status("PONG".to_owned()));
     Client::connect(port);
 }
 
 #[test]
-fn a_client_is_killed_by_its_own_port() {
+fn client_kill_matches_the_real_address() {
     let served = serve(&[]);
     let [mut one, mut other] = [0, 1].map(|_| Client::connect(served.port));
     let address = one.stream.local_addr().unwrap().to_string();
-    let line = one.says(&["CLIENT", "INFO"]);
+    let line = one.call(&["CLIENT", "INFO"]);
     assert!(line.text().unwrap().contains(&format!(" addr={address} ")), "{line:?}");
-    assert_eq!(other.says(&["CLIENT", "KILL", &address]), Reply::ok());
+    assert_eq!(other.call(&["CLIENT", "KILL", &address]), Reply::ok());
     assert!(one.is_closed());
 }
 
 /// Runs two simulators, each of which treats the other's node as a real server. They communicate
 /// only over the cluster bus.
 #[test]
-fn a_server_outside_joins_takes_slots_and_is_missed_when_it_dies() {
+fn external_server_joins_takes_a_slot_and_fails() {
     let clusters = |count| {
         let ports = ports::free(count).unwrap();
         ports.iter().map(u16::to_string).collect::<Vec<String>>()
@@ -160,8 +160,8 @@ fn a_server_outside_joins_takes_slots_and_is_missed_when_it_dies() {
     let mut other = String::from("[config]\n");
     other += &format!("[[node]]\nport = {outside}\n[[node]]\nport = {first}\nreal = true\n");
     other += &format!("[script]\nsteps = [\"start {outside}\"]\n");
-    let folder = tempfile::tempdir().unwrap();
-    let [one_file, other_file] = ["one.toml", "other.toml"].map(|name| folder.path().join(name));
+    let dir = tempfile::tempdir().unwrap();
+    let [one_file, other_file] = ["one.toml", "other.toml"].map(|name| dir.path().join(name));
     std::fs::write(&one_file, one).unwrap();
     std::fs::write(&other_file, other).unwrap();
     let address = format!("127.0.0.1:{outside}");
@@ -173,47 +173,47 @@ fn a_server_outside_joins_takes_slots_and_is_missed_when_it_dies() {
         serve_at(&[other_file, "--control", &other_control, "--seed", "2", "--set", timeout]);
 
     let mut client = Client::connect(first);
-    assert_eq!(client.says(&["CLUSTER", "MEET", "127.0.0.1", &outside]), Reply::ok());
-    let is_well = |reply: Reply| {
+    assert_eq!(client.call(&["CLUSTER", "MEET", "127.0.0.1", &outside]), Reply::ok());
+    let assert_ok = |reply: Reply| {
         assert!(matches!(&reply, Reply::Status(text) if text.starts_with("OK")), "{reply:?}");
     };
-    is_well(one.sim(&format!("wait until {first} sees {outside} master within 20s")));
-    is_well(other.sim(&format!("wait until {outside} state ok within 20s")));
+    assert_ok(one.sim(&format!("wait until {first} sees {outside} master within 20s")));
+    assert_ok(other.sim(&format!("wait until {outside} state ok within 20s")));
     // The new node redirects clients to the slot owner.
     let mut client_outside = Client::connect(outside_port);
-    let moved = client_outside.says(&["GET", "b"]);
+    let moved = client_outside.call(&["GET", "b"]);
     assert_eq!(moved.error(), Some(format!("MOVED 3300 127.0.0.1:{first}").as_str()));
-    let id = client_outside.says(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
+    let id = client_outside.call(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
     // Migrate a slot and its key to the new node.
-    let own_id = client.says(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
-    assert_eq!(client.says(&["SET", "b", "apples"]), Reply::ok());
+    let own_id = client.call(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
+    assert_eq!(client.call(&["SET", "b", "apples"]), Reply::ok());
     for (at, words) in [
         (&mut client_outside, ["IMPORTING", own_id.as_str()]),
         (&mut client, ["MIGRATING", id.as_str()]),
     ] {
-        assert_eq!(at.says(&["CLUSTER", "SETSLOT", "3300", words[0], words[1]]), Reply::ok());
+        assert_eq!(at.call(&["CLUSTER", "SETSLOT", "3300", words[0], words[1]]), Reply::ok());
     }
-    assert_eq!(client.says(&["MIGRATE", "127.0.0.1", &outside, "b", "0", "5000"]), Reply::ok());
+    assert_eq!(client.call(&["MIGRATE", "127.0.0.1", &outside, "b", "0", "5000"]), Reply::ok());
     for at in [&mut client_outside, &mut client] {
-        assert_eq!(at.says(&["CLUSTER", "SETSLOT", "3300", "NODE", &id]), Reply::ok());
+        assert_eq!(at.call(&["CLUSTER", "SETSLOT", "3300", "NODE", &id]), Reply::ok());
     }
-    assert_eq!(client_outside.says(&["GET", "b"]), Reply::bulk("apples"));
+    assert_eq!(client_outside.call(&["GET", "b"]), Reply::bulk("apples"));
 
-    let refused = client.says(&["CLUSTER", "REPLICATE", &id]);
+    let refused = client.call(&["CLUSTER", "REPLICATE", &id]);
     assert!(refused.error().unwrap().contains("is a real server"), "{refused:?}");
     let jump = one.sim("redis-cli cluster nodes");
     assert!(jump.error().unwrap().contains("cannot follow"), "{jump:?}");
-    is_well(one.sim("wait 100ms"));
-    is_well(other.sim(&format!("kill {outside}")));
-    is_well(one.sim(&format!("wait until {first} sees {outside} pfail within 30s")));
+    assert_ok(one.sim("wait 100ms"));
+    assert_ok(other.sim(&format!("kill {outside}")));
+    assert_ok(one.sim(&format!("wait until {first} sees {outside} pfail within 30s")));
 }
 
 #[test]
-fn a_real_server_wants_time_as_on_the_wall() {
+fn real_server_requires_real_time_speed() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
     command.args(["serve", "--port", "0", "--real", "127.0.0.1:9", "--speed", "max"]);
     let output = command.output().unwrap();
-    let said = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(said.contains("remove `--speed`"), "{said}");
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(2), "{stderr}");
+    assert!(stderr.contains("remove `--speed`"), "{stderr}");
 }

@@ -33,11 +33,11 @@ fn assert_replays(served: &mut Served, ending: Ending) {
 }
 
 #[test]
-fn a_wait_without_within_gives_up_and_replays() {
+fn unbounded_wait_times_out_and_replays() {
     let mut served = serve(&["--speed", "step"]);
     assert_error(&served.sim("wait until cluster fail"), "UNMET timed out after 5m");
     assert_replays(&mut served, Ending::InVain);
-    assert_eq!(Client::connect(served.port).says(&["PING"]), pong());
+    assert_eq!(Client::connect(served.port).call(&["PING"]), pong());
 }
 
 #[test]
@@ -52,10 +52,10 @@ fn clients_are_served_during_long_steps_and_reset_interrupts_them() {
         format!("redis-cli -p {port} blpop b 0"),
     ] {
         let mut requester = served.start_step(&step);
-        assert_eq!(Client::connect(port).says(&["PING"]), pong(), "{step}");
-        assert_eq!(served.control.says(&["PING"]), pong(), "{step}");
+        assert_eq!(Client::connect(port).call(&["PING"]), pong(), "{step}");
+        assert_eq!(served.control.call(&["PING"]), pong(), "{step}");
         assert_eq!(served.sim("reset"), Reply::ok());
-        assert_error(&requester.hears(), "ERR the step was interrupted");
+        assert_error(&requester.receive(), "ERR the step was interrupted");
     }
 }
 
@@ -64,10 +64,10 @@ fn a_read_only_expectation_does_not_block_clients() {
     let mut served = serve(&[]);
     let mut requester =
         served.start_step(&format!("expect 1000000 times on {} ping = PONG", served.port));
-    assert_eq!(Client::connect(served.port).says(&["PING"]), pong());
+    assert_eq!(Client::connect(served.port).call(&["PING"]), pong());
     assert_eq!(served.sim("reset"), Reply::ok());
     // In an optimised build, the step may finish before the reset.
-    let reply = requester.hears();
+    let reply = requester.receive();
     assert!([Reply::ok(), Reply::err("the step was interrupted")].contains(&reply), "{reply:?}");
 }
 
@@ -75,7 +75,7 @@ fn a_read_only_expectation_does_not_block_clients() {
 fn a_second_step_is_busy_until_the_waiting_client_disconnects() {
     let mut served = serve(&["--speed", "step"]);
     let requester = served.start_step("wait 8000h");
-    assert_eq!(Client::connect(served.port).says(&["INCR", "b"]), Reply::Int(1));
+    assert_eq!(Client::connect(served.port).call(&["INCR", "b"]), Reply::Int(1));
     assert_error(&served.sim("expect cluster ok"), "BUSY");
     drop(requester);
     wait_until("the wait is cancelled", || served.sim("expect cluster ok") == Reply::ok());
@@ -88,17 +88,17 @@ fn a_client_can_end_a_step_and_pipelined_replies_stay_in_order() {
     let mut requester = served.start_step(&format!("redis-cli -p {} blpop b 0", served.port));
     requester.send(&["SIM", "timeline"]);
     requester.send(&["PING"]);
-    assert_eq!(Client::connect(served.port).says(&["RPUSH", "b", "apples"]), Reply::Int(1));
-    assert_eq!(requester.hears(), Reply::bulk("1) \"b\"\n2) \"apples\"\n"));
-    assert!(matches!(requester.hears(), Reply::Bulk(_)));
-    assert_eq!(requester.hears(), pong());
+    assert_eq!(Client::connect(served.port).call(&["RPUSH", "b", "apples"]), Reply::Int(1));
+    assert_eq!(requester.receive(), Reply::bulk("1) \"b\"\n2) \"apples\"\n"));
+    assert!(matches!(requester.receive(), Reply::Bulk(_)));
+    assert_eq!(requester.receive(), pong());
     assert_replays(&mut served, Ending::Done);
 }
 
 #[test]
 fn the_control_port_reads_no_file() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = |name: &str| folder.path().join(name);
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name);
     fs::create_dir_all(path("scenario")).unwrap();
     fs::create_dir_all(path("conf.d")).unwrap();
     fs::write(path("conf.d/a.conf"), "hz 17\n").unwrap();
@@ -121,9 +121,9 @@ fn the_control_port_reads_no_file() {
 
 /// Runs `sim serve WORDS -- true` in a directory and returns its stderr.
 #[track_caller]
-fn errors(folder: &Path, words: &[&str]) -> String {
+fn errors(dir: &Path, words: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
-    command.current_dir(folder).arg("serve").args(words).args(["--", "true"]);
+    command.current_dir(dir).arg("serve").args(words).args(["--", "true"]);
     let output = command.output().unwrap();
     let errors = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{errors}");
@@ -132,12 +132,12 @@ fn errors(folder: &Path, words: &[&str]) -> String {
 
 #[test]
 fn port_is_refused_for_a_scenario_that_names_ports() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let mut new = Command::new(env!("CARGO_BIN_EXE_sim"));
-    new.current_dir(&folder).args(["new", "first.toml"]).output().unwrap();
+    new.current_dir(&dir).args(["new", "first.toml"]).output().unwrap();
     for file in ["@node_down", "first.toml"] {
         for port in ["0", "22900"] {
-            let errors = errors(folder.path(), &[file, "--port", port]);
+            let errors = errors(dir.path(), &[file, "--port", port]);
             assert!(errors.starts_with("error: `--port` cannot be combined with"), "{errors}");
             assert_eq!(errors.matches("error: ").count(), 1, "{errors}");
         }
@@ -146,12 +146,12 @@ fn port_is_refused_for_a_scenario_that_names_ports() {
 
 #[test]
 fn errors_point_at_the_text_that_the_user_wrote() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let file = |name: &str, step: &str| {
         let text = format!(
             "# a\n\ncluster = {{ masters = 3, formed = true }}\nscript.steps = ['{step}']\n"
         );
-        fs::write(folder.path().join(name), text).unwrap();
+        fs::write(dir.path().join(name), text).unwrap();
     };
     file("typo.toml", "kill 7009");
     file("unmet.toml", "expect cluster fail");
@@ -163,7 +163,7 @@ fn errors_point_at_the_text_that_the_user_wrote() {
         (&["--port", "65000"], "| --port 65000"),
         (&["--set", "cluster.first-port=55534"], "error: not enough ports for 6 nodes"),
     ] {
-        let errors = errors(folder.path(), words);
+        let errors = errors(dir.path(), words);
         assert!(errors.contains(part) && !errors.contains("default cluster"), "{part}: {errors}");
     }
 }

@@ -40,10 +40,10 @@ fn is_alive(pid: &str) -> bool {
 
 #[test]
 fn a_signal_ends_a_long_step_in_every_command() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let text = "limit = '8000h'\n[cluster]\nmasters = 3\nformed = true\n\
         [script]\nsteps = ['kill 7000', 'wait 7000h']\n";
-    fs::write(folder.path().join("a.toml"), text).unwrap();
+    fs::write(dir.path().join("a.toml"), text).unwrap();
     for line in [
         "run a.toml",
         "serve a.toml --set cluster.masters=4",
@@ -54,7 +54,7 @@ fn a_signal_ends_a_long_step_in_every_command() {
         "page a.toml -o a.html",
     ] {
         let mut command = Command::new(SIM);
-        command.current_dir(&folder).args(line.split(' '));
+        command.current_dir(&dir).args(line.split(' '));
         let mut program = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
         // Use the process's CPU time (in clock ticks) to detect that it has reached the long step.
         let pid = program.id().to_string();
@@ -67,23 +67,23 @@ fn a_signal_ends_a_long_step_in_every_command() {
 }
 
 /// Runs a shell script under `sim serve` and waits until the script has created the file `ready`.
-fn serve_script(folder: &TempDir, wrapper: &str, script: &str) -> Served {
+fn serve_script(dir: &TempDir, wrapper: &str, script: &str) -> Served {
     let mut command = Command::new(wrapper);
-    command.current_dir(folder).args([SIM, "serve", "--port", "0", "--speed", "step"]);
+    command.current_dir(dir).args([SIM, "serve", "--port", "0", "--speed", "step"]);
     command.args(["--save", "session.toml", "--", "sh", "-c", script]);
     let served = launch(command.stdin(Stdio::null()).stdout(Stdio::null()));
-    wait_until("the script is ready", || folder.path().join("ready").exists());
+    wait_until("the script is ready", || dir.path().join("ready").exists());
     served
 }
 
-fn pids(folder: &TempDir) -> Vec<String> {
-    fs::read_to_string(folder.path().join("pids")).unwrap().lines().map(str::to_owned).collect()
+fn pids(dir: &TempDir) -> Vec<String> {
+    fs::read_to_string(dir.path().join("pids")).unwrap().lines().map(str::to_owned).collect()
 }
 
 #[track_caller]
-fn assert_saved_and_gone(folder: &TempDir) {
-    assert!(!pids(folder).iter().any(|pid| is_alive(pid)));
-    assert!(folder.path().join("session.toml").exists());
+fn assert_saved_and_gone(dir: &TempDir) {
+    assert!(!pids(dir).iter().any(|pid| is_alive(pid)));
+    assert!(dir.path().join("session.toml").exists());
 }
 
 #[test]
@@ -91,14 +91,14 @@ fn a_signal_ends_a_step_of_serve_and_the_saved_session_runs() {
     for (step, replayed) in
         [("wait until cluster fail within 1000h", 0), ("redis-cli -p PORT blpop b 0", 3)]
     {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let words = ["serve", "--port", "0", "--speed", "step", "--save", "session.toml"];
-        let mut served = launch(Command::new(SIM).current_dir(&folder).args(words));
+        let mut served = launch(Command::new(SIM).current_dir(&dir).args(words));
         let mut requester = served.start_step(&step.replace("PORT", &served.port.to_string()));
         send(&served.program, Signal::INT);
         assert_eq!(exit_code(&mut served.program), 130);
-        assert_eq!(requester.hears(), Reply::err("the step was interrupted"));
-        let replay = Command::new(SIM).current_dir(&folder).args(["run", "session.toml"]).output();
+        assert_eq!(requester.receive(), Reply::err("the step was interrupted"));
+        let replay = Command::new(SIM).current_dir(&dir).args(["run", "session.toml"]).output();
         assert_eq!(replay.unwrap().status.code(), Some(replayed), "{step}");
     }
 }
@@ -106,21 +106,21 @@ fn a_signal_ends_a_step_of_serve_and_the_saved_session_runs() {
 #[test]
 fn the_command_gets_the_signal_and_is_served_while_it_cleans_up() {
     for (signal, name) in [(Signal::TERM, "TERM"), (Signal::INT, "INT"), (Signal::HUP, "HUP")] {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let script = format!(
             "trap 'echo {name} >>got; until [ -e done ]; do sleep 0.05; done; exit 0' {name}
              echo $$ >pids; touch ready; while :; do sleep 0.05; done"
         );
-        let mut served = serve_script(&folder, "env", &script);
+        let mut served = serve_script(&dir, "env", &script);
         let _requester = served.start_step("wait 1000h");
         send(&served.program, signal);
-        wait_until("the trap runs", || folder.path().join("got").exists());
-        assert_eq!(Client::connect(served.port).says(&["SET", "b", "1"]), Reply::ok());
+        wait_until("the trap runs", || dir.path().join("got").exists());
+        assert_eq!(Client::connect(served.port).call(&["SET", "b", "1"]), Reply::ok());
         assert_eq!(served.sim("expect cluster ok"), Reply::ok());
-        fs::write(folder.path().join("done"), "").unwrap();
+        fs::write(dir.path().join("done"), "").unwrap();
         assert_eq!(exit_code(&mut served.program), 128 + signal.as_raw());
-        assert_eq!(fs::read_to_string(folder.path().join("got")).unwrap(), format!("{name}\n"));
-        assert_saved_and_gone(&folder);
+        assert_eq!(fs::read_to_string(dir.path().join("got")).unwrap(), format!("{name}\n"));
+        assert_saved_and_gone(&dir);
     }
 }
 
@@ -130,38 +130,38 @@ const STUBBORN: &str = "trap '' TERM; echo $$ >pids; sleep 300 & echo $! >>pids
 
 #[test]
 fn no_process_outlives_a_command_that_exits() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut served = serve_script(&folder, "env", &format!("{STUBBORN}; exit 7"));
+    let dir = tempfile::tempdir().unwrap();
+    let mut served = serve_script(&dir, "env", &format!("{STUBBORN}; exit 7"));
     assert_eq!(exit_code(&mut served.program), 7);
-    assert_saved_and_gone(&folder);
+    assert_saved_and_gone(&dir);
 }
 
 #[test]
 fn a_command_that_ignores_the_signal_is_killed_after_the_grace_period() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut served = serve_script(&folder, "env", &format!("{STUBBORN}; wait"));
+    let dir = tempfile::tempdir().unwrap();
+    let mut served = serve_script(&dir, "env", &format!("{STUBBORN}; wait"));
     send(&served.program, Signal::TERM);
     assert_eq!(exit_code(&mut served.program), 143);
-    assert_saved_and_gone(&folder);
+    assert_saved_and_gone(&dir);
 }
 
 const PLAIN: &str = "echo $$ >pids; sleep 300 & echo $! >>pids; touch ready; wait";
 
 #[test]
 fn the_command_dies_with_a_killed_sim() {
-    let folder = tempfile::tempdir().unwrap();
-    drop(serve_script(&folder, "env", PLAIN));
-    wait_until("the processes are gone", || !pids(&folder).iter().any(|pid| is_alive(pid)));
+    let dir = tempfile::tempdir().unwrap();
+    drop(serve_script(&dir, "env", PLAIN));
+    wait_until("the processes are gone", || !pids(&dir).iter().any(|pid| is_alive(pid)));
 }
 
 #[test]
 fn nohup_is_respected_and_shutdown_ends_the_command() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut served = serve_script(&folder, "nohup", PLAIN);
+    let dir = tempfile::tempdir().unwrap();
+    let mut served = serve_script(&dir, "nohup", PLAIN);
     send(&served.program, Signal::HUP);
     assert_eq!(served.sim("shutdown"), Reply::ok());
     assert_eq!(exit_code(&mut served.program), 0);
-    assert_saved_and_gone(&folder);
+    assert_saved_and_gone(&dir);
 }
 
 #[test]
@@ -181,11 +181,11 @@ fn an_interactive_command_reads_the_terminal_and_gets_ctrl_c_once() {
         let mut terminal = TerminalProgram::start(&group, &mut command, false).unwrap();
         if !reads.is_empty() {
             terminal.type_line("hello").unwrap();
-            wait_until("the line is read", || terminal.shown().contains("read hello"));
+            wait_until("the line is read", || terminal.screen_text().contains("read hello"));
         }
-        wait_until("the command waits", || terminal.shown().contains("waiting"));
+        wait_until("the command waits", || terminal.screen_text().contains("waiting"));
         terminal.type_line("\u{3}word").unwrap();
-        wait_until("the shell reads again", || terminal.shown().contains("last word"));
-        assert!(terminal.shown().contains("interrupts: 1"), "{}", terminal.shown());
+        wait_until("the shell reads again", || terminal.screen_text().contains("last word"));
+        assert!(terminal.screen_text().contains("interrupts: 1"), "{}", terminal.screen_text());
     }
 }

@@ -19,13 +19,13 @@ fn printed(version: &str, steps: &[&str]) -> String {
 }
 
 /// Returns `count` lines, starting at the first one with the prefix `begin`. Task IDs are stripped.
-fn from<'t>(text: &'t str, begin: &str, count: usize) -> Vec<&'t str> {
+fn lines_from<'t>(text: &'t str, begin: &str, count: usize) -> Vec<&'t str> {
     let brief = |line: &'t str| line.split_once(" task ").map_or(line, |(begin, _)| begin);
     text.lines().skip_while(|line| !line.starts_with(begin)).take(count).map(brief).collect()
 }
 
 #[test]
-fn the_tool_of_8_10_moves_slots_with_one_task_for_each_source() {
+fn redis_cli_8_10_starts_one_task_per_source() {
     // The expected output was recorded with redis-cli 8.10.2.
     let text = printed(
         "redis-8.10",
@@ -37,7 +37,7 @@ fn the_tool_of_8_10_moves_slots_with_one_task_for_each_source() {
         ],
     );
     assert_eq!(
-        from(&text, "Moving 450", 4),
+        lines_from(&text, "Moving 450", 4),
         [
             "Moving 450 slots from 127.0.0.1:7000 to 127.0.0.1:7001",
             "Waiting for migration",
@@ -47,17 +47,17 @@ fn the_tool_of_8_10_moves_slots_with_one_task_for_each_source() {
     );
     let (hashes, back) =
         ("#".repeat(451), "Moving 451 slots from 127.0.0.1:7001 to 127.0.0.1:7000");
-    assert_eq!(from(&text, "Moving 451", 2), [back, &hashes]);
+    assert_eq!(lines_from(&text, "Moving 451", 2), [back, &hashes]);
 }
 
 #[test]
-fn the_tool_of_valkey_9_1_moves_slots_at_once_if_it_is_told_to() {
+fn valkey_cli_9_1_migrates_atomically_on_request() {
     let reshard = "redis-cli --cluster reshard 127.0.0.1:7000 --cluster-from {7000.id},{7002.id} --cluster-to \
         {7001.id} --cluster-slots 6 --cluster-yes";
-    let at_once = format!("{reshard} --cluster-use-atomic-slot-migration");
+    let atomic = format!("{reshard} --cluster-use-atomic-slot-migration");
     let rebalance = "redis-cli --cluster rebalance 127.0.0.1:7000 --cluster-threshold 0.01 \
         --cluster-use-atomic-slot-migration";
-    let text = printed("valkey-9.1", &[&at_once, "expect slot 0 owner 7001", reshard, rebalance]);
+    let text = printed("valkey-9.1", &[&atomic, "expect slot 0 owner 7001", reshard, rebalance]);
     assert!(text.contains("\n    Moving slot range 0-2 from "), "{text}");
     assert!(text.contains("\n    Moving slot range 10923-10925 from "), "{text}");
     let moved =
@@ -71,7 +71,7 @@ fn the_tool_of_valkey_9_1_moves_slots_at_once_if_it_is_told_to() {
 }
 
 #[test]
-fn keys_of_slots_that_come_in_are_hidden() {
+fn keys_of_importing_slots_are_hidden() {
     let text = printed(
         "redis-8.10",
         &[
@@ -86,7 +86,7 @@ fn keys_of_slots_that_come_in_are_hidden() {
 }
 
 #[test]
-fn the_tool_moves_slot_by_slot_where_a_node_is_older() {
+fn older_versions_migrate_slot_by_slot() {
     let text = printed(
         "redis-8.2",
         &[
@@ -98,7 +98,7 @@ fn the_tool_moves_slot_by_slot_where_a_node_is_older() {
 }
 
 #[test]
-fn no_write_is_lost_if_the_new_owner_dies_before_it_is_one() {
+fn no_write_is_lost_if_the_target_dies_before_handoff() {
     for (version, command) in [
         ("redis-8.10", "redis-cli -p 7001 cluster migration import 0 5460"),
         ("valkey-9.1", "redis-cli -p 7000 cluster migrateslots slotsrange 0 5460 node {7001.id}"),
@@ -130,8 +130,8 @@ fn command(version: &str) -> &'static str {
 
 /// Crashes and restarts one side of a migration under a workload with `appendfsync always`. No
 /// write may be lost, whether or not the migration completes.
-fn a_death_loses_nothing(version: &str, death: [&str; 2], seeds: std::ops::Range<u64>) {
-    let [before, after] = death;
+fn assert_crash_loses_no_write(version: &str, fault: [&str; 2], seeds: std::ops::Range<u64>) {
+    let [before, after] = fault;
     let text = format!(
         "{}version = {version:?}\n[[workload]]\nname = \"shop\"\nkeys = 500\nrate = 100\nstarted = true\n\
          [script]\nsteps = [\n\"redis-cli -p 7000 config set rdb-key-save-delay 10000\",\n\"wait 2s\",\n\
@@ -207,36 +207,36 @@ const STATES: [(&str, u16, &[&str]); 4] = [
     ),
 ];
 
-fn a_death_in_each_state_loses_nothing(seeds: std::ops::Range<u64>) {
+fn crash_in_each_state(seeds: std::ops::Range<u64>) {
     for (version, node, states) in STATES {
         for state in states {
             let crash = format!("crash {node} at {state} for 1s");
-            a_death_loses_nothing(version, [&crash, "wait 1s"], seeds.clone());
+            assert_crash_loses_no_write(version, [&crash, "wait 1s"], seeds.clone());
         }
     }
 }
 
 #[test]
-fn no_write_is_lost_if_a_side_of_a_move_crashes_and_comes_back() {
+fn crash_during_migration_loses_no_write() {
     for (version, node) in [("redis-8.10", 7000), ("redis-8.10", 7001), ("valkey-9.1", 7001)] {
         let kill = format!("kill {node} for 200ms");
-        a_death_loses_nothing(version, ["wait 0ms..1s", &kill], 0..1);
+        assert_crash_loses_no_write(version, ["wait 0ms..1s", &kill], 0..1);
     }
-    a_death_loses_nothing("valkey-9.1", ["crash 7001 at failover-granted for 1s", "wait 1s"], 0..1);
+    assert_crash_loses_no_write("valkey-9.1", ["crash 7001 at failover-granted for 1s", "wait 1s"], 0..1);
 }
 
 #[test]
 #[ignore = "300 runs: cargo test --profile ci --test all slot_migration:: -- --ignored"]
-fn no_write_is_lost_whatever_state_a_move_is_in_when_a_side_crashes() {
-    a_death_in_each_state_loses_nothing(0..10);
+fn crash_in_any_migration_state_loses_no_write() {
+    crash_in_each_state(0..10);
 }
 
 /// Kills or fails over a node in the middle of migrating 60,000 keys. The expected outcomes were
 /// observed on real servers.
 #[test]
 #[ignore = "large: cargo test --profile ci --test all slot_migration:: -- --ignored"]
-fn a_move_of_60_000_keys_that_is_disturbed_ends_as_with_real_servers() {
-    for (version, disturbance, owner, ends) in [
+fn interrupted_migration_matches_real_servers() {
+    for (version, fault, owner, outcome) in [
         ("redis-8.10", "kill 7001", 7000, "failed"),
         // The source's promoted replica completes the handoff.
         ("redis-8.10", "kill 7000", 7001, "completed"),
@@ -249,14 +249,14 @@ fn a_move_of_60_000_keys_that_is_disturbed_ends_as_with_real_servers() {
             "redis-8.10" => "migration status all",
             _ => "getslotmigrations",
         };
-        let asked = if disturbance == "kill 7001" { 7000 } else { 7001 };
+        let queried = if fault == "kill 7001" { 7000 } else { 7001 };
         let text = format!(
             "{}version = {version:?}\n[script]\nsteps = [\n\"redis-cli -p 7000 debug populate 60000 key 100\",\n\
              \"redis-cli -p 7000 debug change-repl-id\",\n\
              \"kill 7003 for 1s\",\n\"wait 20s\",\n\"expect on 7003 dbsize = 60000\",\n\
              \"redis-cli -p 7000 config set rdb-key-save-delay 100\",\n{:?},\n\"wait 500ms\",\n\
-             {disturbance:?},\n\"wait 20s\",\n\"expect slot 0 owner {owner}\",\n\
-             \"redis-cli -p {asked} cluster {status}\",\n\"expect output contains '{ends}'\",\n\
+             {fault:?},\n\"wait 20s\",\n\"expect slot 0 owner {owner}\",\n\
+             \"redis-cli -p {queried} cluster {status}\",\n\"expect output contains '{outcome}'\",\n\
              \"redis-cli --cluster info 127.0.0.1:7002\",\n\
              \"expect output contains '60000 keys in 3 '\",\n\"expect invariants hold\"]\n",
             common::three_masters(3_000, ""),
@@ -270,7 +270,7 @@ fn a_move_of_60_000_keys_that_is_disturbed_ends_as_with_real_servers() {
 /// Uses five masters so that a quorum remains after two of them are killed.
 #[test]
 #[ignore = "large: cargo test --profile ci --test all slot_migration:: -- --ignored"]
-fn a_move_of_60_000_keys_whose_two_sides_die_leaves_the_slots_with_the_successor_of_the_source() {
+fn source_replica_keeps_the_slots_if_both_sides_die() {
     for version in ["redis-8.10", "valkey-9.1"] {
         for lasts in ["", " for 5s"] {
             let text = format!(

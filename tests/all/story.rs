@@ -14,11 +14,11 @@ use redis_cluster_sim::node::effect::Notice;
 use redis_cluster_sim::report::timeline::TimelineReport;
 use redis_cluster_sim::report::why::WhyReport;
 use redis_cluster_sim::report::width::Width;
-use redis_cluster_sim::runner::record::{Record, Silence, Sink, What};
+use redis_cluster_sim::runner::record::{Record, Silence, Sink, RecordEvent};
 use redis_cluster_sim::runner::{self, LiveLogs, Options};
 use redis_cluster_sim::scenario::plan::Plan;
 use redis_cluster_sim::story::why::{self, Question};
-use redis_cluster_sim::story::{Act, Attention, Causes, Story, Timeline};
+use redis_cluster_sim::story::{Act, RecordingOptions, Causes, Story, Timeline};
 use redis_cluster_sim::time::{Span, Wall};
 use redis_cluster_sim::workload::Loss;
 
@@ -52,11 +52,11 @@ fn timeline(name: &str) -> String {
 
 fn answer(name: &str, question: &str) -> String {
     let plan = scenario(name);
-    let asked = Question::parse(question, &plan).unwrap();
-    let judged = matches!(asked, Question::Broken(_));
+    let parsed = Question::parse(question, &plan).unwrap();
+    let judged = matches!(parsed, Question::Broken(_));
     let options = Options { judged, ..Options::default() };
-    let story = Story::listen(&plan, &options, &asked.attention(), &mut Silence);
-    match why::answer(&story, &asked, None) {
+    let story = Story::with_options(&plan, &options, &parsed.recording_options(), &mut Silence);
+    match why::answer(&story, &parsed, None) {
         Ok(answer) => plain(|out| WhyReport { question, answer: &answer }.text(out)),
         Err(none) => panic!("{question}: {} {}", none.message, none.hint),
     }
@@ -71,14 +71,14 @@ fn assert_snapshot(name: &str, text: &str) {
 }
 
 #[test]
-fn time_lines_read_as_they_did_before() {
+fn timelines_match_snapshots() {
     for name in ["master_dies", "partition", "two_masters_die", "manual_failover", "reshard"] {
         assert_snapshot(name, &timeline(name));
     }
 }
 
 #[test]
-fn answers_read_as_they_did_before() {
+fn answers_match_snapshots() {
     let asked = [
         ("master_dies", "7001 sees 7000 fail"),
         ("master_dies", "7005 state fail"),
@@ -102,7 +102,7 @@ fn answers_read_as_they_did_before() {
 }
 
 #[test]
-fn the_manual_shows_what_is_printed_now() {
+fn manual_examples_are_current() {
     let mut shown = 0;
     let blocks = WHY.split("```console\n$ sim ").skip(1);
     for block in blocks.filter(|block| !block.starts_with("sweep ")) {
@@ -120,22 +120,22 @@ fn the_manual_shows_what_is_printed_now() {
 }
 
 #[test]
-fn a_run_is_the_same_when_its_story_is_taken_down() {
+fn recording_events_preserves_the_fingerprint() {
     for name in ["master_dies", "minority_with_clients", "add_node"] {
         let plan = scenario(name);
         let alone = runner::run(&plan, &Options::default(), &mut Silence).summary;
-        let attention = Question::parse("cluster ok", &plan).unwrap().attention();
-        let attention = Attention { refusals: true, ..attention };
-        let story = Story::listen(&plan, &Options::default(), &attention, &mut Silence);
+        let attention = Question::parse("cluster ok", &plan).unwrap().recording_options();
+        let attention = RecordingOptions { refusals: true, ..attention };
+        let story = Story::with_options(&plan, &Options::default(), &attention, &mut Silence);
         assert_eq!(story.summary.fingerprint, alone.fingerprint, "{name}");
     }
 }
 
 /// Loads the bundled scenarios in these directories, except for the long-running
 /// `antirez_partitions`.
-fn shipped(folders: &[&str]) -> Vec<(String, Plan)> {
+fn shipped(dirs: &[&str]) -> Vec<(String, Plan)> {
     let mut names = Vec::new();
-    for folder in folders {
+    for folder in dirs {
         let files = std::fs::read_dir(common::path("scenarios").join(folder)).unwrap();
         let files = files.map(|file| file.unwrap().file_name().into_string().unwrap());
         let files = files.filter_map(|file| Some(file.strip_suffix(".toml")?.to_owned()));
@@ -147,37 +147,37 @@ fn shipped(folders: &[&str]) -> Vec<(String, Plan)> {
 }
 
 #[test]
-fn every_failure_promotion_and_refusal_leads_back_to_what_somebody_has_done() {
+fn every_key_event_traces_back_to_a_step() {
     let explained = explain_all(&[""]);
     assert!(explained > 500, "{explained}");
 }
 
 #[test]
 #[ignore = "many scenarios: cargo test --profile ci --test all story:: -- --ignored"]
-fn so_it_does_in_all_other_scenarios() {
+fn every_key_event_traces_back_to_a_step_in_other_scenarios() {
     let explained = explain_all(&["found/", "redis-suite/"]);
     assert!(explained > 500, "{explained}");
 }
 
 /// Asserts that every FAIL, promotion, outage and lost write has a complete causal chain. Returns
 /// the number of events checked.
-fn explain_all(folders: &[&str]) -> usize {
+fn explain_all(dirs: &[&str]) -> usize {
     let explained = AtomicUsize::new(0);
-    let gaps = shipped(folders).into_par_iter().flat_map_iter(|(name, plan)| {
-        let attention = Attention { refusals: true, ..Attention::default() };
-        let story = Story::listen(&plan, &Options::default(), &attention, &mut Silence);
+    let gaps = shipped(dirs).into_par_iter().flat_map_iter(|(name, plan)| {
+        let attention = RecordingOptions { refusals: true, ..RecordingOptions::default() };
+        let story = Story::with_options(&plan, &Options::default(), &attention, &mut Silence);
         let causes = Causes::of(&story);
         let mut gaps = Vec::new();
-        for (at, turn) in story.turns.iter().enumerate().filter(|(_, turn)| !turn.is_found) {
-            let is_asked = match &turn.act {
+        for (at, event) in story.turns.iter().enumerate().filter(|(_, event)| !event.is_found) {
+            let needs_cause = match &event.act {
                 Act::Notice(_, Notice::Fail { .. } | Notice::Promoted { .. }) => true,
                 Act::Notice(_, Notice::State { ok: false, .. }) => true,
                 Act::Refused(_, _, error) => error.starts_with("CLUSTERDOWN"),
                 _ => false,
             };
-            if is_asked {
+            if needs_cause {
                 let gap = causes.gap(&story, at).map(|gap| &story.turns[gap]);
-                gaps.extend(gap.map(|gap| format!("{name}: {turn:?}\n    because of {gap:?}")));
+                gaps.extend(gap.map(|gap| format!("{name}: {event:?}\n    because of {gap:?}")));
                 explained.fetch_add(1, Ordering::Relaxed);
             }
         }
@@ -204,7 +204,7 @@ struct Logged(Vec<(u32, Wall, String)>);
 
 impl Sink for Logged {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
-        if let What::Log { line, .. } = &record.what {
+        if let RecordEvent::Log { line, .. } = &record.what {
             self.0.push((line.node.0, line.wall, line.text.clone()));
         }
         ControlFlow::Continue(())
@@ -212,21 +212,21 @@ impl Sink for Logged {
 }
 
 #[test]
-fn the_times_of_turns_are_those_of_the_logs() {
+fn event_times_match_the_logs() {
     let mut compared = 0;
     for name in ["master_dies", "partition", "two_masters_die"] {
         let plan = scenario(name);
         let mut logged = Logged::default();
         let options = Options { live_logs: LiveLogs::All, ..Options::default() };
         let story = Story::of(&plan, &options, &mut logged);
-        let told = |words: &[&str], fits: &dyn Fn(&Notice) -> bool| {
+        let compare = |words: &[&str], is_match: &dyn Fn(&Notice) -> bool| {
             let lines =
                 logged.0.iter().filter(|(.., text)| words.iter().any(|it| text.contains(it)));
             let lines: Vec<(u32, u64)> = lines.map(|(node, at, _)| (*node, at.0 / 1_000)).collect();
             let turns = story.turns.iter().filter(|turn| !turn.is_found).filter_map(|turn| {
                 let at = plan.header.start + Span(turn.at.0);
                 match &turn.act {
-                    Act::Notice(node, notice) if fits(notice) => Some((node.0, at.0 / 1_000)),
+                    Act::Notice(node, notice) if is_match(notice) => Some((node.0, at.0 / 1_000)),
                     _ => None,
                 }
             });
@@ -237,12 +237,12 @@ fn the_times_of_turns_are_those_of_the_logs() {
             assert_eq!(turns, lines, "{name}: {words:?}");
             turns.len()
         };
-        compared += told(&["as failing (quorum reached)", "FAIL message received"], &|notice| {
+        compared += compare(&["as failing (quorum reached)", "FAIL message received"], &|notice| {
             matches!(notice, Notice::Fail { .. })
         });
         compared +=
-            told(&["Failover election won"], &|notice| matches!(notice, Notice::Promoted { .. }));
-        compared += told(&["Cluster state changed: fail"], &|notice| {
+            compare(&["Failover election won"], &|notice| matches!(notice, Notice::Promoted { .. }));
+        compared += compare(&["Cluster state changed: fail"], &|notice| {
             matches!(notice, Notice::State { ok: false, .. })
         });
     }
@@ -250,7 +250,7 @@ fn the_times_of_turns_are_those_of_the_logs() {
 }
 
 #[test]
-fn what_cannot_be_answered_is_said_with_what_could() {
+fn unanswerable_questions_get_a_hint() {
     let file = common::path("scenarios/master_dies.toml");
     let file = file.to_str().unwrap();
     let cases: [(&[&str], &str); 8] = [
@@ -263,11 +263,11 @@ fn what_cannot_be_answered_is_said_with_what_could() {
         (&["why", file, "lost foo"], "no write to `foo` was lost"),
         (&["why", file, "broken best-replica-wins"], "`best-replica-wins` was not violated"),
     ];
-    for (args, complaint) in cases {
+    for (args, expected) in cases {
         let output = sim(args);
-        let said = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(2), "{said}");
-        assert!(said.contains(complaint) && said.contains("hint"), "{complaint}: {said}");
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{stderr}");
+        assert!(stderr.contains(expected) && stderr.contains("hint"), "{expected}: {stderr}");
     }
     let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
@@ -276,7 +276,7 @@ fn what_cannot_be_answered_is_said_with_what_could() {
 }
 
 #[test]
-fn a_part_of_a_time_line_counts_from_the_same_zero() {
+fn partial_timeline_keeps_its_origin() {
     let file = common::path("scenarios/master_dies.toml");
     let args = ["timeline", file.to_str().unwrap(), "--from", "+50s", "--format", "json"];
     let text = String::from_utf8(sim(&args).stdout).unwrap();
@@ -291,7 +291,7 @@ fn a_part_of_a_time_line_counts_from_the_same_zero() {
 }
 
 #[test]
-fn a_time_line_is_as_wide_as_the_terminal_and_keeps_its_columns() {
+fn timeline_fits_the_terminal_width() {
     for name in ["master_dies", "two_masters_die", "partition", "zone_failure"] {
         let plan = scenario(name);
         let story = Story::of(&plan, &Options::default(), &mut Silence);

@@ -110,7 +110,7 @@ fn output_goes_to_a_file_if_one_is_given() {
 }
 
 #[test]
-fn what_happens_only_in_some_runs_says_in_how_many() {
+fn table_counts_the_runs_with_an_event() {
     // The wait is short enough that only some seeds reach PFAIL.
     let path = with_steps("sweep_some.toml", r#""wait 3s..4s", "kill 7000", "wait 620ms""#);
     let args = [&path, "--seeds", "0..19", "--measure", "pfail,promotion"];
@@ -145,7 +145,7 @@ fn expectations_that_fail_are_counted_and_can_be_replayed() {
 }
 
 #[test]
-fn what_is_waited_for_in_vain_ends_with_3_and_an_impossible_step_with_2() {
+fn timeout_exits_with_3_and_invalid_step_with_2() {
     let path = with_steps("sweep_vain.toml", r#""kill 7000", "wait until 7000 running within 1s""#);
     let (table, err) = sweep(&[&path, "--seeds", "0..1"], 3);
     assert!(table.contains("in-vain: 2 runs, seeds 0 1") && err.contains("timed out after 1s"));
@@ -155,7 +155,7 @@ fn what_is_waited_for_in_vain_ends_with_3_and_an_impossible_step_with_2() {
 }
 
 #[test]
-fn a_run_of_a_sweep_is_the_run_that_sim_run_makes() {
+fn sweep_matches_sim_run() {
     let csv = sweep(
         &[MASTER_DIES, "--seeds", "8", "--measure", "kill -> pfail by 7001", "--format", "csv"],
         0,
@@ -169,7 +169,7 @@ fn a_run_of_a_sweep_is_the_run_that_sim_run_makes() {
 }
 
 #[test]
-fn nodes_that_meet_come_to_know_each_other() {
+fn known_measures_discovery_after_meet() {
     for client in ["redis-cli -p", "send on"] {
         let text = format!(
             "[cluster]\nmasters = 4\n[script]\nsteps = [\"start all\", \
@@ -188,7 +188,7 @@ fn nodes_that_meet_come_to_know_each_other() {
 #[test]
 fn wrong_seeds_are_refused() {
     let hint = "expected an inclusive range such as `0..999`";
-    for (seeds, said) in [
+    for (seeds, expected) in [
         ("", "seed is missing"),
         ("..", hint),
         ("5..", hint),
@@ -200,14 +200,14 @@ fn wrong_seeds_are_refused() {
         ("0..18446744073709551615", "too many seeds; at most 10000000"),
     ] {
         let (out, err) = sweep(&[MASTER_DIES, "--seeds", seeds], 2);
-        assert!(out.is_empty() && err.contains(said), "{seeds}: {err}");
+        assert!(out.is_empty() && err.contains(expected), "{seeds}: {err}");
     }
     assert!(sweep(&[MASTER_DIES], 2).1.contains("--seeds"));
 }
 
 #[test]
 fn wrong_measures_are_refused() {
-    for (measure, said) in [
+    for (measure, expected) in [
         ("pfial", "unknown measure `pfial`"),
         ("pfial", "did you mean `pfail`? expected one of: pfail, fail-first, fail-last,"),
         ("latency", "expected one of: pfail, fail-first,"),
@@ -230,13 +230,13 @@ fn wrong_measures_are_refused() {
     ] {
         let (out, err) =
             sweep(&[MASTER_DIES, "--seeds", "0..9", &format!("--measure={measure}")], 2);
-        assert!(out.is_empty() && err.contains(said), "{measure}: {err}");
+        assert!(out.is_empty() && err.contains(expected), "{measure}: {err}");
     }
-    let calm = with_steps("sweep_calm.toml", r#""wait 5s""#);
-    let (_, err) = sweep(&[&calm, "--seeds", "0", "--measure", "fail-last"], 2);
+    let no_faults = with_steps("sweep_calm.toml", r#""wait 5s""#);
+    let (_, err) = sweep(&[&no_faults, "--seeds", "0", "--measure", "fail-last"], 2);
     assert!(err.contains("error: `fail-last`: nothing crashes in this scenario"), "{err}");
     assert!(err.contains("hint: a crash is a `kill` or a `segfault` step"), "{err}");
-    let (_, err) = sweep(&[&calm, "--seeds", "0"], 2);
+    let (_, err) = sweep(&[&no_faults, "--seeds", "0"], 2);
     assert!(err.contains("no default measure applies to this scenario"), "{err}");
 }
 
@@ -264,14 +264,14 @@ fn other_wrong_arguments_are_refused() {
         (&[MASTER_DIES, "--seeds", "1", "--output", "src"], "cannot write src: is a directory"),
         (&["--seeds", "1"], "SCENARIO"),
     ];
-    for (args, said) in cases {
+    for (args, expected) in cases {
         let (out, err) = sweep(args, 2);
-        assert!(out.is_empty() && err.contains(said), "{args:?}: {err}");
+        assert!(out.is_empty() && err.contains(expected), "{args:?}: {err}");
     }
 }
 
 #[test]
-fn a_crash_by_a_command_is_a_crash() {
+fn debug_segfault_counts_as_a_crash() {
     let steps = r#""wait 3s", "redis-cli -p 7000 debug segfault", "wait 3s""#;
     let path = with_steps("sweep_debug.toml", steps);
     let args = [&path, "--seeds", "0..4", "--measure", "pfail,segfault -> fail last"];
@@ -295,7 +295,7 @@ fn cut_off(name: &str) -> String {
 }
 
 #[test]
-fn what_is_counted_agrees_with_what_the_clients_say() {
+fn counters_match_the_workload_summary() {
     let path = cut_off("sweep_counts.toml");
     let measures = "lost-writes,workload shop lost,failovers,slot-seconds,up,packets,bytes";
     let args = [&path, "--seeds", "0..1", "--format", "csv", "--measure", measures];
@@ -317,7 +317,7 @@ fn what_is_counted_agrees_with_what_the_clients_say() {
 }
 
 #[test]
-fn any_event_can_begin_a_time_and_any_victim_be_meant() {
+fn measures_can_start_at_any_event() {
     let path = cut_off("sweep_events.toml");
     let measures = "partition -> fail first,heal -> cleared last";
     let out = sweep(&[&path, "--seeds", "0..1", "--measure", measures], 0).0;
@@ -361,7 +361,7 @@ fn vary_adds_a_row_or_curve_per_value() {
 }
 
 #[test]
-fn a_title_is_text_in_a_picture() {
+fn title_is_escaped_in_svg() {
     let path = with_title("sweep_title.toml", "<script>alert(1)</script>", FAILOVER);
     let out = sweep(&[&path, "--seeds", "0..1", "--measure", "pfail", "--format", "svg"], 0).0;
     assert!(out.contains("alert(1)") && !out.contains("<script"), "{out}");

@@ -27,7 +27,7 @@ fn blocks() -> Vec<String> {
 
 /// Masks the parts of a line that differ between runs.
 fn mask(line: &str) -> String {
-    let line = COMMANDS.iter().find(|(slip, _)| *slip == line).map_or(line, |(_, meant)| meant);
+    let line = COMMANDS.iter().find(|(typo, _)| *typo == line).map_or(line, |(_, corrected)| corrected);
     let line = line.trim_end();
     if let Some((_, role, _, rest)) = common::log_line(line) {
         let rest: Vec<&str> = rest.split(", ").filter(|part| !part.starts_with("pid=")).collect();
@@ -56,20 +56,20 @@ fn is_command(line: &str) -> bool {
 struct Expected {
     line: String,
     /// Whether the line must immediately follow the previous one.
-    at_once: bool,
+    adjacent: bool,
 }
 
 fn expected() -> Vec<Expected> {
     let mut expected = Vec::new();
     for block in blocks() {
-        let mut at_once = false;
+        let mut adjacent = false;
         for line in block.lines().filter(|line| !line.trim().is_empty()) {
             // The tutorial omits the `$` before shell commands and shows only excerpts of logs.
             let typed_plainly = line.starts_with("mkdir ") || line.starts_with("cd ");
             let line = if typed_plainly { format!("$ {line}") } else { mask(line) };
             let may_come_later = typed_plainly || is_command(&line) || line.starts_with("PID:");
-            expected.push(Expected { at_once: at_once && !may_come_later, line });
-            at_once = true;
+            expected.push(Expected { adjacent: adjacent && !may_come_later, line });
+            adjacent = true;
         }
     }
     expected
@@ -79,7 +79,7 @@ fn expected() -> Vec<Expected> {
 fn first_difference(transcript: &str) -> Option<String> {
     let mut lines: VecDeque<String> =
         transcript.lines().map(mask).filter(|line| !line.trim().is_empty()).collect();
-    for (number, Expected { line, at_once }) in (1..).zip(expected()) {
+    for (number, Expected { line, adjacent: at_once }) in (1..).zip(expected()) {
         let at = lines.iter().position(|other| *other == line);
         match at {
             Some(at) if at == 0 || !at_once => drop(lines.drain(..=at)),
@@ -93,7 +93,7 @@ fn first_difference(transcript: &str) -> Option<String> {
 }
 
 #[test]
-fn everything_the_tutorials_terminal_showed_is_printed_in_its_order() {
+fn transcript_matches_the_tutorial() {
     assert_eq!(expected().len(), 307);
     let (text, _) = common::run(&common::load("scenarios/tutorial.toml", &[]));
     if let Some(difference) = first_difference(&text) {
@@ -108,7 +108,7 @@ fn everything_the_tutorials_terminal_showed_is_printed_in_its_order() {
 /// --release --test all tutorial:: -- --ignored --nocapture`.
 #[test]
 #[ignore = "searches for a seed; run it manually"]
-fn look_for_a_seed_with_which_chance_is_as_in_the_tutorial() {
+fn find_a_seed_that_matches_the_tutorial() {
     let fits = |seed: &u32| {
         let plan = common::load("scenarios/tutorial.toml", &[&format!("seed={seed}")]);
         first_difference(&common::try_run(&plan).0).is_none()
@@ -119,7 +119,7 @@ fn look_for_a_seed_with_which_chance_is_as_in_the_tutorial() {
 }
 
 #[test]
-fn the_dates_that_the_tutorial_shows_are_those_of_the_scenario() {
+fn log_timestamps_match_the_tutorial() {
     let (text, _) = common::run(&common::load("scenarios/tutorial.toml", &[]));
     for start in
         ["6653:C 27 May 2021 04:44:38.997 # Redis", "6708:C 27 May 2021 04:47:24.165 # Redis"]

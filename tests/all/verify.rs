@@ -18,78 +18,78 @@ fn sim(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim")).arg("verify").args(args).output().unwrap()
 }
 
-fn complaint(args: &[&str]) -> String {
+fn stderr_of_failure(args: &[&str]) -> String {
     let output = sim(args);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    said
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert_eq!(output.status.code(), Some(2), "{stderr}");
+    stderr
 }
 
 /// Writes a fake `redis-server` that answers `--version` and otherwise runs the shell command
-/// `does`.
-fn mock_server(folder: &TempDir, does: &str) -> PathBuf {
-    let path = folder.path().join("redis-server");
+/// `script`.
+fn mock_server(dir: &TempDir, script: &str) -> PathBuf {
+    let path = dir.path().join("redis-server");
     let version = "Redis server v=6.2.14 sha=0:0 malloc=libc bits=64 build=0";
     let text =
-        format!("#!/bin/sh\nif [ \"$1\" = --version ]; then echo '{version}'; exit; fi\n{does}\n");
+        format!("#!/bin/sh\nif [ \"$1\" = --version ]; then echo '{version}'; exit; fi\n{script}\n");
     fs::write(&path, text).unwrap();
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
-    fs::write(folder.path().join("redis-cli"), "").unwrap();
+    fs::write(dir.path().join("redis-cli"), "").unwrap();
     path
 }
 
 /// Returns the directories that were not cleaned up.
-fn left_behind(folder: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+fn left_behind(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     entries.filter(|path| path.is_dir()).collect()
 }
 
 #[test]
-fn what_is_no_server_is_refused() {
-    for (program, says) in [
+fn non_server_program_is_rejected() {
+    for (program, expected) in [
         ("/bin/echo", "is not a Redis or Valkey server"),
         ("/no/such/server", "cannot run /no/such/server"),
     ] {
-        let said = complaint(&["@master_dies", "--server", program]);
-        assert!(said.contains(says) && said.contains("hint"), "{said}");
+        let stderr = stderr_of_failure(&["@master_dies", "--server", program]);
+        assert!(stderr.contains(expected) && stderr.contains("hint"), "{stderr}");
     }
 }
 
 #[test]
-fn what_real_servers_cannot_do_is_refused_with_its_line() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = mock_server(&folder, "exit 1");
-    let said = complaint(&["@power_failure", "--server", server.to_str().unwrap()]);
-    assert!(said.contains("`power-off` is not supported on real servers"), "{said}");
-    assert!(said.contains("@power_failure:"), "the line: {said}");
-    assert!(said.contains("only the server process can be stopped"), "{said}");
+fn unsupported_step_is_rejected_with_its_line() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = mock_server(&dir, "exit 1");
+    let stderr = stderr_of_failure(&["@power_failure", "--server", server.to_str().unwrap()]);
+    assert!(stderr.contains("`power-off` is not supported on real servers"), "{stderr}");
+    assert!(stderr.contains("@power_failure:"), "the line: {stderr}");
+    assert!(stderr.contains("only the server process can be stopped"), "{stderr}");
 }
 
 #[test]
-fn a_server_that_ends_at_once_is_shown_with_its_last_words() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = mock_server(&folder, "echo 'Bad directive or wrong number of arguments'; exit 1");
+fn server_startup_failure_shows_its_output() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = mock_server(&dir, "echo 'Bad directive or wrong number of arguments'; exit 1");
     let output = Command::new(env!("CARGO_BIN_EXE_sim"))
         .args(["verify", "@master_dies", "--server"])
         .arg(&server)
-        .env("TMPDIR", folder.path())
+        .env("TMPDIR", dir.path())
         .output()
         .unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(said.contains("Bad directive or wrong number of arguments"), "{said}");
-    assert_eq!(left_behind(folder.path()), [] as [PathBuf; 0]);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(2), "{stderr}");
+    assert!(stderr.contains("Bad directive or wrong number of arguments"), "{stderr}");
+    assert_eq!(left_behind(dir.path()), [] as [PathBuf; 0]);
 }
 
 #[test]
 fn nothing_is_left_running_if_the_program_is_killed() {
-    let folder = tempfile::tempdir().unwrap();
-    let pid_file = folder.path().join("pid");
-    let server = mock_server(&folder, &format!("echo $$ >{}; exec sleep 300", pid_file.display()));
+    let dir = tempfile::tempdir().unwrap();
+    let pid_file = dir.path().join("pid");
+    let server = mock_server(&dir, &format!("echo $$ >{}; exec sleep 300", pid_file.display()));
     let mut program = Command::new(env!("CARGO_BIN_EXE_sim"))
         .args(["verify", "@master_dies", "--server"])
         .arg(&server)
-        .env("TMPDIR", folder.path())
+        .env("TMPDIR", dir.path())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
@@ -107,16 +107,16 @@ fn nothing_is_left_running_if_the_program_is_killed() {
     program.kill().unwrap();
     program.wait().unwrap();
     wait_until("the server is gone", &|| test_kill_process(pid).is_err());
-    wait_until("its files are gone", &|| left_behind(folder.path()).is_empty());
+    wait_until("its files are gone", &|| left_behind(dir.path()).is_empty());
 }
 
 /// Returns the directory of the real server binaries, if one is configured.
 fn servers() -> Option<PathBuf> {
-    let folder = std::env::var_os("REAL_REDIS_DIR");
-    if folder.is_none() {
+    let dir = std::env::var_os("REAL_REDIS_DIR");
+    if dir.is_none() {
         eprintln!("SKIPPED: set REAL_REDIS_DIR to the directory of redis-server and redis-cli");
     }
-    folder.map(PathBuf::from)
+    dir.map(PathBuf::from)
 }
 
 /// How closely a real run must match the simulation.
@@ -133,18 +133,18 @@ enum Strictness {
 const OTHER_ENDS: [&str; 2] = ["two_reshards_lose_slots", "restarted_master_needs_no_majority"];
 
 /// Returns true if the report has no differences that matter at this strictness.
-fn is_well(said: &Value, strictness: Strictness) -> bool {
-    let texts = said["texts"].as_array().unwrap().iter();
+fn is_match(report: &Value, strictness: Strictness) -> bool {
+    let texts = report["texts"].as_array().unwrap().iter();
     let mut nodes = texts.filter(|text| text["kind"] == "nodes");
-    said["same"] == true
+    report["same"] == true
         || strictness == Strictness::End
-            && said["done"]["verdict"] == "same"
+            && report["done"]["verdict"] == "same"
             && nodes.all(|text| text["differences"].as_array().unwrap().is_empty())
 }
 
-/// Compares scenarios with real servers, `at_once` at a time. Failed comparisons are retried,
+/// Compares scenarios with real servers, `jobs` at a time. Failed comparisons are retried,
 /// because a loaded machine can delay the real servers.
-fn assert_same(scenarios: Vec<PathBuf>, at_once: usize, strictness: Strictness) {
+fn assert_same(scenarios: Vec<PathBuf>, jobs: usize, strictness: Strictness) {
     let Some(server) = servers().map(|folder| folder.join("redis-server")) else { return };
     let compare = |scenario: &Path| {
         let (scenario, server) = (scenario.to_str().unwrap(), server.to_str().unwrap());
@@ -152,10 +152,10 @@ fn assert_same(scenarios: Vec<PathBuf>, at_once: usize, strictness: Strictness) 
         // Skip scenarios with steps that real servers do not support.
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
         let is_refused = errors.contains("is not supported on real servers");
-        let said = serde_json::from_slice(&output.stdout);
+        let report = serde_json::from_slice(&output.stdout);
         let has_other_end = OTHER_ENDS.iter().any(|name| scenario.contains(name));
-        let is_same = said.as_ref().is_ok_and(|said| {
-            is_well(said, strictness) || has_other_end && said["done"]["verdict"] == "same"
+        let is_same = report.as_ref().is_ok_and(|report| {
+            is_match(report, strictness) || has_other_end && report["done"]["verdict"] == "same"
         });
         (is_refused || is_same, errors + &String::from_utf8_lossy(&output.stdout))
     };
@@ -164,22 +164,22 @@ fn assert_same(scenarios: Vec<PathBuf>, at_once: usize, strictness: Strictness) 
         let mut wrong = Vec::new();
         while let Some(scenario) = scenarios.get(next.fetch_add(1, Ordering::Relaxed)) {
             let mut tries = (0..3).map(|_| compare(scenario));
-            let last = tries.find(|(is_well, _)| *is_well).or_else(|| Some(compare(scenario)));
-            if let Some((false, said)) = last {
-                wrong.push(format!("{}\n{said}", scenario.display()));
+            let last = tries.find(|(passed, _)| *passed).or_else(|| Some(compare(scenario)));
+            if let Some((false, output)) = last {
+                wrong.push(format!("{}\n{output}", scenario.display()));
             }
         }
         wrong
     };
     let wrong: Vec<String> = thread::scope(|scope| {
-        let threads: Vec<_> = (0..at_once).map(|_| scope.spawn(compare_all)).collect();
+        let threads: Vec<_> = (0..jobs).map(|_| scope.spawn(compare_all)).collect();
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
     });
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
-fn scenarios(folder: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+fn scenarios(dir: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let mut files: Vec<PathBuf> =
         entries.filter(|path| path.extension().is_some_and(|end| end == "toml")).collect();
     files.sort();
@@ -188,7 +188,7 @@ fn scenarios(folder: &str) -> Vec<PathBuf> {
 
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
-fn what_operators_do_goes_as_on_real_servers() {
+fn operator_scenarios_match_real_servers() {
     assert_same(scenarios("tests/data/verify"), 3, Strictness::Everything);
 }
 
@@ -220,19 +220,19 @@ fn compare_with_valkey(name: &str) -> Option<Value> {
 #[test]
 #[ignore = "needs real Valkey (REAL_VALKEY)"]
 fn a_fault_ends_on_time_while_a_step_waits_for_a_real_server() {
-    let Some(said) = compare_with_valkey("valkey/timers") else { return };
-    assert_eq!(said["done"]["verdict"], "same", "{said}");
-    assert_eq!(said["done"]["real"], 1, "{said}");
+    let Some(report) = compare_with_valkey("valkey/timers") else { return };
+    assert_eq!(report["done"]["verdict"], "same", "{report}");
+    assert_eq!(report["done"]["real"], 1, "{report}");
 }
 
 #[test]
 #[ignore = "needs real Valkey (REAL_VALKEY)"]
-fn a_cluster_of_valkey_comes_to_the_same_in_the_end() {
+fn final_state_matches_real_valkey() {
     for name in ["down", "manual"] {
-        let Some(said) = compare_with_valkey(name) else { return };
-        assert_eq!(said["done"]["verdict"], "same", "{said}");
-        let nodes = said["texts"].as_array().unwrap().iter().filter(|text| text["kind"] == "nodes");
+        let Some(report) = compare_with_valkey(name) else { return };
+        assert_eq!(report["done"]["verdict"], "same", "{report}");
+        let nodes = report["texts"].as_array().unwrap().iter().filter(|text| text["kind"] == "nodes");
         let same = nodes.filter(|text| text["differences"].as_array().unwrap().is_empty());
-        assert_eq!(same.count(), 6, "{said}");
+        assert_eq!(same.count(), 6, "{report}");
     }
 }

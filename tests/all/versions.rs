@@ -149,8 +149,8 @@ const EXPERIMENTS: &[Experiment] = &[
             "expect on 7000 cluster replicas {7001.id} contains slave >= 3 times",
         ],
     ),
-    (Rule::SlotsAreHandedOver, [3, 1], UNHEARD_SUCCESSOR),
-    (Rule::SlotsWaitForTheirOwner, [3, 1], UNHEARD_SUCCESSOR),
+    (Rule::SlotsAreHandedOver, [3, 1], DELAYED_NEW_MASTER),
+    (Rule::SlotsWaitForTheirOwner, [3, 1], DELAYED_NEW_MASTER),
     (
         Rule::UnclaimedSlotsAreFree,
         [3, 1],
@@ -183,8 +183,8 @@ const EXPERIMENTS: &[Experiment] = &[
             "expect 7000 info role = slave",
         ],
     ),
-    (Rule::ReplicasFollowMasters, [1, 2], UNHEARD_MASTER),
-    (Rule::ReplicasFollowAtOnce, [1, 2], UNHEARD_MASTER),
+    (Rule::ReplicasFollowMasters, [1, 2], MISSED_FAILOVER),
+    (Rule::ReplicasFollowAtOnce, [1, 2], MISSED_FAILOVER),
     (
         Rule::ReplicasLoadNoEpoch,
         [1, 1],
@@ -255,7 +255,7 @@ const EXPERIMENTS: &[Experiment] = &[
 
 /// A third node receives a heartbeat from the demoted master before it receives one from the new
 /// master.
-const UNHEARD_SUCCESSOR: &[&str] = &[
+const DELAYED_NEW_MASTER: &[&str] = &[
     "cut 7001 -> 7003 and 7003 -> 7001 for 4s",
     "redis-cli -p 7003 cluster failover",
     "wait 3s",
@@ -263,7 +263,7 @@ const UNHEARD_SUCCESSOR: &[&str] = &[
 ];
 
 /// A replica misses the announcement that its master has been replaced.
-const UNHEARD_MASTER: &[&str] = &[
+const MISSED_FAILOVER: &[&str] = &[
     "cut 7001 -> 7002 for 4s",
     "redis-cli -p 7001 cluster failover",
     "wait 1m",
@@ -271,11 +271,11 @@ const UNHEARD_MASTER: &[&str] = &[
 ];
 
 #[test]
-fn each_rule_alone_does_what_its_sentence_says() {
+fn each_rule_has_its_documented_effect() {
     let mut wrong = Vec::new();
     for (rule, [masters, replicas], steps) in EXPERIMENTS {
-        for has_it in [false, true] {
-            let rules = if has_it { format!("[\"+{}\"]", rule.name()) } else { "[]".to_owned() };
+        for enabled in [false, true] {
+            let rules = if enabled { format!("[\"+{}\"]", rule.name()) } else { "[]".to_owned() };
             let text = format!(
                 "[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = {masters}\n\
                  replicas-per-master = {replicas}\nformed = true\nrules = {rules}\n\
@@ -284,9 +284,9 @@ fn each_rule_alone_does_what_its_sentence_says() {
             let plan = scenario::load(rule.name(), text.as_bytes(), &[]);
             let plan = plan.unwrap_or_else(|error| panic!("{}", error.render()));
             let (text, summary) = common::try_run(&plan);
-            let expected = if has_it { Ending::Done } else { Ending::Unexpected };
+            let expected = if enabled { Ending::Done } else { Ending::Unexpected };
             if summary.ending != expected {
-                wrong.push(format!("{rule:?} {has_it}: {:?}\n{text}", summary.failure));
+                wrong.push(format!("{rule:?} {enabled}: {:?}\n{text}", summary.failure));
             }
         }
     }
@@ -294,7 +294,7 @@ fn each_rule_alone_does_what_its_sentence_says() {
 }
 
 /// Proposed fixes that no released version has, each with the scenario that it fixes.
-const REMEDIES: &[(Rule, &str)] = &[
+const PROPOSED_FIXES: &[(Rule, &str)] = &[
     (Rule::LostPingsAreGivenUp, "found/rebooted_master_stays_failed"),
     (Rule::ClocksAreSteady, "found/clock_ahead_at_start"),
     (Rule::OrderedElectionsAreRepeated, "found/confirmed_failover_never_comes"),
@@ -323,10 +323,10 @@ const REMEDIES: &[(Rule, &str)] = &[
 ];
 
 #[test]
-fn each_remedy_ends_its_weakness() {
-    for (rule, name) in REMEDIES {
+fn each_proposed_fix_prevents_its_violation() {
+    for (rule, name) in PROPOSED_FIXES {
         let text = std::fs::read(common::path(&format!("scenarios/{name}.toml"))).unwrap();
-        let breaks = |rules: &str| {
+        let violates = |rules: &str| {
             let rules = format!("cluster.rules=[{rules}]");
             let plan = scenario::load(name, &text, &[rules]).unwrap();
             let expected = trial::expected(&plan);
@@ -334,7 +334,7 @@ fn each_remedy_ends_its_weakness() {
             broken.iter().any(|broken| expected.contains(&broken.invariant))
         };
         let rule = format!("\"+{}\"", rule.name());
-        assert_eq!([breaks(""), breaks(&rule)], [true, false], "{name} {rule}");
+        assert_eq!([violates(""), violates(&rule)], [true, false], "{name} {rule}");
     }
 }
 
@@ -413,7 +413,7 @@ fn setslot_waits_for_the_replicas() {
 
 /// Valkey 9.1.2 logs `Target node is not a master` in this situation.
 #[test]
-fn a_replica_gives_no_slot_to_a_node_that_is_no_master_any_more() {
+fn replica_does_not_assign_a_slot_to_a_demoted_master() {
     let text = common::three_masters(2_000, "")
         + "version = \"valkey-9.1\"\n[script]\nsteps = [\n\
            \"after 5s redis-cli --cluster reshard 127.0.0.1:7001 --cluster-from {7000.id} --cluster-to {7001.id} --cluster-slots 20 --cluster-yes\",\n\
@@ -423,7 +423,7 @@ fn a_replica_gives_no_slot_to_a_node_that_is_no_master_any_more() {
 }
 
 #[test]
-fn each_replica_has_all_that_its_master_has_written_when_a_run_begins() {
+fn replicas_start_in_sync() {
     for (version, _) in Version::ALL {
         for replica in [7003, 7006] {
             let text = format!(
@@ -438,7 +438,7 @@ fn each_replica_has_all_that_its_master_has_written_when_a_run_begins() {
 
 /// This ordering was confirmed with strace on Valkey 8.1.8 and 9.1.2.
 #[test]
-fn a_move_that_waited_for_the_end_of_a_pause_is_saved_before_others_hear_of_it() {
+fn setslot_delayed_by_a_pause_is_saved_before_broadcast() {
     for version in ["valkey-8.1", "valkey-9.1"] {
         let text = common::three_masters(2_000, "")
             + &format!(
@@ -453,7 +453,7 @@ fn a_move_that_waited_for_the_end_of_a_pause_is_saved_before_others_hear_of_it()
 }
 
 #[test]
-fn a_master_hands_over_at_sigterm_if_it_is_told_to() {
+fn shutdown_on_sigterm_can_fail_over() {
     let text = "[config]\ncluster-node-timeout = 5000\nshutdown-on-sigterm = \"failover\"\n\
          [cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\nversion = \"valkey-9.1\"\n\
          [script]\nsteps = [\"wait 3s\", \"redis-cli -p 7000 set b v\", \"stop 7000\", \
@@ -462,7 +462,7 @@ fn a_master_hands_over_at_sigterm_if_it_is_told_to() {
 }
 
 #[test]
-fn a_command_that_a_node_does_not_have_is_noted_before_the_run() {
+fn unsupported_command_is_reported_before_the_run() {
     let of = |version: &str, step: &str| {
         let cluster = common::three_masters(2_000, "");
         let text = format!("{cluster}version = \"{version}\"\n[script]\nsteps = [\"{step}\"]\n");
@@ -486,10 +486,10 @@ fn a_command_that_a_node_does_not_have_is_noted_before_the_run() {
 }
 
 /// Runs `sim whatif` on the example listing with `lines` prepended, and returns stdout and stderr.
-fn asked(lines: &str, options: &[&str]) -> (String, String) {
+fn run_whatif(lines: &str, options: &[&str]) -> (String, String) {
     let nodes = std::fs::read_to_string(common::path("examples/nodes.txt")).unwrap();
-    let folder = std::path::Path::new(env!("CARGO_TARGET_TMPDIR"));
-    let file = tempfile::Builder::new().tempfile_in(folder).unwrap();
+    let dir = std::path::Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let file = tempfile::Builder::new().tempfile_in(dir).unwrap();
     std::fs::write(file.path(), format!("{lines}\n{nodes}")).unwrap();
     let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
     program
@@ -503,7 +503,7 @@ fn asked(lines: &str, options: &[&str]) -> (String, String) {
 }
 
 #[test]
-fn a_question_is_answered_for_the_version_that_the_files_tell_of() {
+fn whatif_detects_the_version_from_its_input() {
     let info = "# Server\nredis_version:7.2.4\nserver_name:valkey\nvalkey_version:9.1.2\nexecutable:/usr/bin/valkey-server\n";
     let log = "25:M 20 Dec 2026 17:15:21.168 * Redis version=7.4.1, bits=64, commit=00000000, modified=0, pid=25, just started";
     for (lines, options, version, note) in [
@@ -512,7 +512,7 @@ fn a_question_is_answered_for_the_version_that_the_files_tell_of() {
         (log, &[], "Redis 8.2.3", "comes from Redis 7.4.1, so the nodes are simulated as `redis-8.2`"),
         (info, &["--as", "redis-7.0"], "Redis 7.0.15", ""),
     ] {
-        let (answer, notes) = asked(lines, options);
+        let (answer, notes) = run_whatif(lines, options);
         assert!(answer.contains(&format!("Assumptions: {version}")), "{answer}{notes}");
         assert!(notes.contains(note) && notes.is_empty() == note.is_empty(), "{notes}");
     }
@@ -536,7 +536,7 @@ fn the_manual_lists_all_versions_and_rules() {
             let entry = format!("{} ({versions}) {}", rule.name(), rule.sentence());
             assert!(printed.contains(&entry), "{entry}");
         } else {
-            let row = format!("| `{}` | {} | {versions} |", rule.name(), rule.sentence());
+            let row = format!("| `{}` | {} | {versions} |", rule.name(), rule.description());
             assert!(manual.contains(&row), "{row}");
         }
     }
@@ -544,14 +544,14 @@ fn the_manual_lists_all_versions_and_rules() {
 
 #[test]
 #[ignore = "a thousand runs: cargo test --profile ci --test all versions:: -- --ignored"]
-fn the_manual_says_which_weaknesses_each_version_has() {
+fn manual_lists_the_weaknesses_of_each_version() {
     // The catalogue in the manual is generated from these headers.
     let findings = crate::generated_docs::Finding::all();
     let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
     let output = program.args(["versions", "--weaknesses"]).output().unwrap();
-    let said = String::from_utf8(output.stdout).unwrap();
-    assert!(said.lines().count() > 30, "{said}");
-    for line in said.lines().skip(1) {
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    assert!(stdout.lines().count() > 30, "{stdout}");
+    for line in stdout.lines().skip(1) {
         let words: Vec<&str> = line.split_whitespace().collect();
         let finding = findings.iter().find(|finding| finding.name == words[0]).unwrap();
         let expected = Version::ALL.map(|(name, version)| {

@@ -12,7 +12,7 @@ use redis_cluster_sim::resp::{Reply, args};
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::time::{Millis, Span, Time};
 use redis_cluster_sim::world::{
-    ClientEvent, ClientNo, Formation, NodeNo, Observer, Record, Setup, Site, Wants, What, World,
+    ClientEvent, ClientNo, Formation, NodeNo, Observer, Record, Setup, Site, Wants, RecordPayload, World,
 };
 
 #[derive(Debug, Clone)]
@@ -52,14 +52,14 @@ impl Observer for Watcher {
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
         let mut seen = self.seen.borrow_mut();
         match record.what {
-            What::Log { node, role, text, .. } => seen.lines.push(Line {
+            RecordPayload::Log { node, role, text, .. } => seen.lines.push(Line {
                 at: record.at,
                 node,
                 role: role.letter(),
                 text: text.to_owned(),
             }),
-            What::Notice { node, notice } => seen.notices.push((record.at, node, notice)),
-            What::Delivered { from: Some(Site::Node(from)), to, packet, .. } => {
+            RecordPayload::Notice { node, notice } => seen.notices.push((record.at, node, notice)),
+            RecordPayload::Delivered { from: Some(Site::Node(from)), to, packet, .. } => {
                 seen.packets.push((record.at, from, to, packet.flags.is_master()));
             }
             _ => {}
@@ -112,7 +112,7 @@ impl Plan {
     }
 
     /// Builds unjoined nodes with these IDs, without starting them.
-    pub fn apart(self, ids: &[NodeId]) -> Cluster {
+    pub fn unjoined(self, ids: &[NodeId]) -> Cluster {
         let mut setup = Setup { formed: None, ..self.setup(ids.len() as u16, 0) };
         for (node, id) in setup.nodes.iter_mut().zip(ids) {
             node.id = Some(*id);
@@ -189,7 +189,7 @@ impl Cluster {
 
     /// Sends a command and waits for the reply.
     #[track_caller]
-    pub fn ask(&mut self, client: ClientNo, words: &str) -> Reply {
+    pub fn call(&mut self, client: ClientNo, words: &str) -> Reply {
         self.send(client, words);
         match self.next(client, Span::secs(30)) {
             Some(ClientEvent::Reply(reply)) => reply,
@@ -201,7 +201,7 @@ impl Cluster {
     #[track_caller]
     pub fn command(&mut self, node: u32, words: &str) -> Reply {
         let client = self.connect(node);
-        let reply = self.ask(client, words);
+        let reply = self.call(client, words);
         self.world.client_close(client);
         reply
     }
@@ -231,7 +231,7 @@ impl Cluster {
     }
 
     /// Returns the time of the first log line at or after `since` that contains `text`.
-    pub fn said(&self, node: u32, since: Time, text: &str) -> Option<Time> {
+    pub fn logged_at(&self, node: u32, since: Time, text: &str) -> Option<Time> {
         self.lines_since(node, since).iter().find(|line| line.text.contains(text)).map(|l| l.at)
     }
 }

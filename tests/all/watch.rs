@@ -7,7 +7,7 @@ fn watch(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim")).arg("watch").args(args).output().unwrap()
 }
 
-fn picture(args: &[&str]) -> String {
+fn frames(args: &[&str]) -> String {
     let output = watch(args);
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap()
@@ -15,21 +15,21 @@ fn picture(args: &[&str]) -> String {
 
 #[test]
 fn failover_frames() {
-    insta::assert_snapshot!(picture(&["@master_dies", "--at", "1s,2.5s,3.72s,8s"]));
+    insta::assert_snapshot!(frames(&["@master_dies", "--at", "1s,2.5s,3.72s,8s"]));
 }
 
 #[test]
 fn partition_frames_show_lost_writes() {
-    insta::assert_snapshot!(picture(&["@minority_with_clients", "--at", "3s,7.9s"]));
+    insta::assert_snapshot!(frames(&["@minority_with_clients", "--at", "3s,7.9s"]));
 }
 
 #[test]
-fn of_a_large_cluster_the_shards_come_first_in_which_something_happens() {
+fn large_cluster_shows_active_shards_first() {
     let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("watch-large.toml");
     let text = "[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 20\nreplicas-per-master = 1\n\
                 formed = true\n[script]\nsteps = ['kill 7012', 'wait 10s']\n";
     std::fs::write(&path, text).unwrap();
-    let picture = picture(&[path.to_str().unwrap(), "--at", "3s"]);
+    let picture = frames(&[path.to_str().unwrap(), "--at", "3s"]);
     let nodes: Vec<&str> = picture.lines().filter(|line| line.starts_with("  7")).collect();
     assert_eq!(nodes.len(), 2, "{picture}");
     assert!(nodes[0].starts_with("  7012 master  killed"), "{picture}");
@@ -40,7 +40,7 @@ fn of_a_large_cluster_the_shards_come_first_in_which_something_happens() {
 }
 
 #[test]
-fn a_shard_with_two_masters_that_serve_is_seen() {
+fn split_brain_is_shown() {
     let output = watch(&["@found/both_sides_serve", "--at", "25s"]);
     assert_eq!(output.status.code(), Some(1), "the run should violate an invariant");
     let picture = String::from_utf8(output.stdout).unwrap();
@@ -49,20 +49,20 @@ fn a_shard_with_two_masters_that_serve_is_seen() {
 }
 
 #[test]
-fn colours_are_there_if_they_are_asked_for_and_say_nothing_alone() {
-    let plain = picture(&["@master_dies", "--at", "3s"]);
-    let colored = picture(&["@master_dies", "--at", "3s", "--color", "always"]);
+fn colour_is_optional_and_adds_no_information() {
+    let plain = frames(&["@master_dies", "--at", "3s"]);
+    let colored = frames(&["@master_dies", "--at", "3s", "--color", "always"]);
     assert!(!plain.contains('\u{1b}') && colored.contains("\u{1b}["));
     assert_eq!(anstream::adapter::strip_str(&colored).to_string(), plain);
 }
 
 #[test]
-fn what_cannot_be_shown_is_said() {
-    let refused = |args: &[&str], says: &str| {
+fn invalid_arguments_are_rejected() {
+    let refused = |args: &[&str], expected: &str| {
         let output = watch(args);
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(output.status.code(), Some(2), "{said}");
-        assert!(said.contains(says), "{said}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{stderr}");
+        assert!(stderr.contains(expected), "{stderr}");
     };
     refused(&["@master_dies"], "sim watch @master_dies --at 5s");
     refused(&["@master_dies", "--at", "soon"], "`--at soon`");
@@ -85,11 +85,11 @@ fn at_a_terminal(keys: &[(&str, &str)]) -> String {
     let mut shell = Command::new("sh");
     let mut program = TerminalProgram::start(&group, shell.args(["-c", &script]), false).unwrap();
     for (text, key) in keys {
-        let is_there = (0..600).any(|_| {
+        let appeared = (0..600).any(|_| {
             std::thread::sleep(std::time::Duration::from_millis(50));
-            program.shown().contains(text)
+            program.screen_text().contains(text)
         });
-        assert!(is_there, "{text}: {}", program.shown());
+        assert!(appeared, "{text}: {}", program.screen_text());
         program.type_line(key).unwrap();
     }
     program.into_output().0
@@ -97,7 +97,7 @@ fn at_a_terminal(keys: &[(&str, &str)]) -> String {
 
 #[test]
 #[cfg(unix)]
-fn the_terminal_is_as_it_was_when_the_user_has_seen_enough() {
+fn terminal_is_restored_on_exit() {
     const FIRST: &str = "7000 is killed";
     const LAST: &str = "5 nodes clear FAIL for 7000";
     let (end, control_c) = ("\u{1b}[F", "\u{3}");

@@ -10,7 +10,7 @@ use redis_cluster_sim::sweep::{Measure, Sweep};
 use redis_cluster_sim::time::Span;
 use redis_cluster_sim::whatif::advice::command_to;
 use redis_cluster_sim::whatif::{
-    Advice, Answer, Bench, Each, FaultOutcome, Reason, WhatifQuestion,
+    Advice, Answer, TrialRunner, Each, FaultOutcome, Reason, WhatifQuestion,
 };
 
 /// Six masters with one replica each on six hosts. One host has three masters, and another has both
@@ -39,14 +39,14 @@ fn question(fault: &str, runs: u32) -> WhatifQuestion<'static> {
 }
 
 fn answer(question: &WhatifQuestion<'_>) -> Answer {
-    let answer = question.answer(&Bench { pool: &pool(), done: &|| () });
+    let answer = question.answer(&TrialRunner { pool: &pool(), done: &|| () });
     let answer = answer.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     assert!(answer.trial.failure().is_none(), "{:?}", answer.trial.failure());
     answer
 }
 
 /// Returns the steps that an operator would run for each piece of recovery advice.
-fn cures(answer: &Answer) -> Vec<Vec<String>> {
+fn recovery_steps(answer: &Answer) -> Vec<Vec<String>> {
     let restart = || {
         let names: Vec<String> = answer.down.iter().map(|&node| answer.plan.name(node)).collect();
         format!("start {}", names.join(" "))
@@ -66,13 +66,13 @@ fn cures(answer: &Answer) -> Vec<Vec<String>> {
 /// recovers with every seed.
 fn try_advice(fault: &str, seeds: &str) {
     let answer = answer(&question(fault, 4));
-    let cures = cures(&answer);
-    assert!(!cures.is_empty(), "{fault}: {:?}", answer.advice);
-    for cure in cures {
-        let cure: String = cure.iter().map(|step| format!("  \"{step}\",\n")).collect();
+    let recoveries = recovery_steps(&answer);
+    assert!(!recoveries.is_empty(), "{fault}: {:?}", answer.advice);
+    for steps in recoveries {
+        let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
         let text = format!(
             "[cluster]\nnodes = '''\n{NODES}'''\n[script]\nsteps = [\n  \"wait 5s..7s\",\n  \"{fault}\",\n  \"wait 50s\",\n\
-             {cure}  \"wait 5s\",\n  \"wait until cluster ok within 2m\",\n  \"wait 20s\",\n  \"expect cluster ok\",\n  \"expect nodes agree\",\n]\n"
+             {steps}  \"wait 5s\",\n  \"wait until cluster ok within 2m\",\n  \"wait 20s\",\n  \"expect cluster ok\",\n  \"expect nodes agree\",\n]\n"
         );
         let plan = scenario::load("cure.toml", text.as_bytes(), &[]);
         let plan = plan.unwrap_or_else(|rejected| panic!("{}\n{text}", rejected.render()));
@@ -93,7 +93,7 @@ fn advice_works_with_a_hundred_seeds() {
 
 #[test]
 #[ignore = "long: cargo test --profile ci --test all whatif:: -- --ignored"]
-fn half_of_the_masters_on_one_host_take_the_cluster_with_them() {
+fn losing_half_of_the_masters_loses_the_quorum() {
     let answer = answer(&question("kill host 10.0.0.3", 3));
     assert_eq!(answer.verdict, FaultOutcome::Stuck(Reason::NoMajority { left: 3, of: 6 }));
     let [
@@ -115,7 +115,7 @@ fn half_of_the_masters_on_one_host_take_the_cluster_with_them() {
 
 #[test]
 #[ignore = "long: cargo test --profile ci --test all whatif:: -- --ignored"]
-fn a_master_beside_its_only_replica_takes_its_slots_with_it() {
+fn losing_a_whole_shard_loses_its_slots() {
     let answer = answer(&question("kill host 10.0.0.4", 3));
     assert!(
         matches!(&answer.verdict, FaultOutcome::Stuck(Reason::NoHeir(masters)) if masters.len() == 1)
@@ -148,7 +148,7 @@ fn hit(answer: &Answer) -> Vec<String> {
 }
 
 #[test]
-fn a_master_that_is_back_in_time_is_missed_alone() {
+fn short_outage_affects_only_its_own_shard() {
     for fault in
         ["restart 10.0.0.1:6379", "kill 10.0.0.1:6379 for 5s", "pause 10.0.0.1:6379 for 5s"]
     {
@@ -175,7 +175,7 @@ fn a_fault_is_judged_after_it_is_over() {
 
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all whatif:: -- --ignored"]
-fn nothing_recovers_where_no_node_is_left() {
+fn killing_all_nodes_does_not_recover() {
     for fault in ["kill all", "stop all", "power-off all"] {
         let answer = of_listing(THREE_HOSTS, fault, 3);
         let expected = FaultOutcome::Stuck(Reason::NoMajority { left: 0, of: 3 });
@@ -184,11 +184,11 @@ fn nothing_recovers_where_no_node_is_left() {
 }
 
 #[test]
-fn what_is_down_already_stays_down() {
+fn failed_node_stays_down() {
     let answer = of_listing(A_DEAD_PROCESS, "power-off host 10.0.0.1 for 5s", 2);
     assert!(answer.trial.always_recovered());
     assert_eq!(answer.down.len(), 1, "only the one that was down before");
-    assert!(of_listing(A_DEAD_PROCESS, "kill 10.0.0.1:6379", 1).is_of_the_dead());
+    assert!(of_listing(A_DEAD_PROCESS, "kill 10.0.0.1:6379", 1).targets_only_down_nodes());
 }
 
 #[test]
@@ -207,12 +207,12 @@ fn masters_without_slots_are_advised_to_get_some() {
 }
 
 #[test]
-fn replicas_alone_are_not_missed() {
+fn losing_only_replicas_has_no_effect() {
     assert_eq!(answer(&question("kill host 10.0.0.2", 3)).verdict, FaultOutcome::Unnoticed);
 }
 
 #[test]
-fn who_is_cut_off_loses_writes() {
+fn minority_partition_loses_writes() {
     let answer = answer(&question("partition host 10.0.0.5 | rest", 3));
     assert_eq!(answer.verdict, FaultOutcome::Recovers);
     assert!(answer.trial.lost().median() > 100, "{:?}", answer.trial.lost());
@@ -224,7 +224,7 @@ fn who_is_cut_off_loses_writes() {
 }
 
 #[test]
-fn each_stands_for_all_of_a_kind() {
+fn each_host_expands_to_every_host() {
     let question = question("kill each host", 1);
     assert_eq!(question.each(), Some(Each::Host));
     let cases = question.cases(Each::Host);
@@ -242,7 +242,7 @@ fn examples() -> Vec<(&'static str, &'static str)> {
 
 #[test]
 #[ignore = "long: cargo test --profile ci --test all whatif:: -- --ignored"]
-fn the_document_shows_what_is_printed_now() {
+fn manual_examples_are_current() {
     let examples = examples();
     assert!(examples.len() >= 5, "they are there");
     for (command, shown) in examples {
@@ -262,7 +262,7 @@ fn outages_last_as_long_as_a_sweep_measures() {
     let fault = "kill host 10.0.0.5";
     let mut question = question(fault, 10);
     question.rate = 200;
-    let answer = question.answer_in_short(&Bench { pool: &pool(), done: &|| () }).unwrap();
+    let answer = question.answer_without_advice(&TrialRunner { pool: &pool(), done: &|| () }).unwrap();
     let text = format!(
         "[cluster]\nnodes = '''\n{NODES}'''\n[script]\nsteps = [\"wait 5s..7s\", \"{fault}\", \"wait 60s\"]\n"
     );
@@ -283,21 +283,21 @@ fn outages_last_as_long_as_a_sweep_measures() {
 }
 
 /// Renders an answer as plain text.
-fn said(question: &WhatifQuestion<'_>, answer: &Answer) -> String {
+fn render(question: &WhatifQuestion<'_>, answer: &Answer) -> String {
     let mut out = Vec::new();
     WhatifReport { question, answer }.text(&mut out).unwrap();
     anstream::adapter::strip_str(&String::from_utf8(out).unwrap()).to_string()
 }
 
 #[test]
-fn hosts_are_called_as_the_listing_calls_them() {
+fn hostnames_from_the_listing_are_kept() {
     let named = THREE_HOSTS.replace("10.0.0.", "cache-");
     let cluster = draft::cluster("nodes.txt", named.as_bytes()).unwrap();
     let mut question = WhatifQuestion { cluster, ..question("kill host cache-1", 1) };
     question.set = vec!["config.cluster-node-timeout=2000".to_owned()];
     let answer = answer(&question);
-    let said = said(&question, &answer);
-    assert!(said.contains("redis-cli -h cache-") && !said.contains("198.18."), "{said}");
+    let text = render(&question, &answer);
+    assert!(text.contains("redis-cli -h cache-") && !text.contains("198.18."), "{text}");
     question.faults = vec!["kill each host".to_owned()];
     let cases = question.cases(question.each().unwrap());
     let names: Vec<&str> = cases.iter().map(|case| case.name.as_str()).collect();
@@ -306,7 +306,7 @@ fn hosts_are_called_as_the_listing_calls_them() {
 }
 
 #[test]
-fn a_cluster_that_is_down_already_is_mended_first() {
+fn existing_outage_is_reported_first() {
     // All masters are down, but their replicas are still running.
     let down: String = THREE_HOSTS
         .lines()
@@ -323,10 +323,10 @@ fn a_cluster_that_is_down_already_is_mended_first() {
     question.set = vec!["config.cluster-node-timeout=2000".to_owned()];
     let answer = answer(&question);
     assert_eq!(answer.verdict, FaultOutcome::DownAlready);
-    let said = said(&question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(said.starts_with("Redis is already down"), "{said}");
-    assert!(said.contains("1 of 3 slot-owning masters left, there is no quorum"), "{said}");
-    assert!(said.contains("cluster failover takeover"), "{said}");
+    let text = render(&question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(text.starts_with("Redis is already down"), "{text}");
+    assert!(text.contains("1 of 3 slot-owning masters left, there is no quorum"), "{text}");
+    assert!(text.contains("cluster failover takeover"), "{text}");
 }
 
 #[test]

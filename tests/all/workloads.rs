@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use redis_cluster_sim::network::NodeNo;
-use redis_cluster_sim::runner::record::{Ending, Record, Sink, What};
+use redis_cluster_sim::runner::record::{Ending, Record, Sink, RecordEvent};
 use redis_cluster_sim::time::{Span, Time};
 use redis_cluster_sim::workload::{Figure, Outage, Summary};
 use redis_cluster_sim::{runner, scenario};
@@ -16,23 +16,23 @@ mod reach;
 
 /// A sink that collects workload summaries and the completion time of each step.
 #[derive(Default)]
-struct Account {
+struct WorkloadLog {
     summaries: Vec<Summary>,
     steps: Vec<(String, Time)>,
 }
 
-impl Sink for Account {
+impl Sink for WorkloadLog {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match &record.what {
-            What::Workload(outcome) => self.summaries.push(outcome.summary.clone()),
-            What::Step(text, _) => self.steps.push((text.clone(), record.at)),
+            RecordEvent::Workload(outcome) => self.summaries.push(outcome.summary.clone()),
+            RecordEvent::Step(text, _) => self.steps.push((text.clone(), record.at)),
             _ => {}
         }
         ControlFlow::Continue(())
     }
 }
 
-impl Account {
+impl WorkloadLog {
     #[track_caller]
     fn done(&self, step: &str) -> Time {
         self.steps.iter().find(|(text, _)| text == step).unwrap().1
@@ -41,10 +41,10 @@ impl Account {
 
 /// Runs a scenario and asserts that it passes.
 #[track_caller]
-fn account(text: &str, seed: u64) -> Account {
+fn run_passing(text: &str, seed: u64) -> WorkloadLog {
     let plan = scenario::load("a.toml", text.as_bytes(), &[format!("seed={seed}")])
         .unwrap_or_else(|error| panic!("{}", error.render()));
-    let mut sink = Account::default();
+    let mut sink = WorkloadLog::default();
     let summary = runner::run(&plan, &runner::Options::default(), &mut sink).summary;
     assert_eq!(summary.ending, Ending::Done, "seed {seed}: {:?}", summary.failure);
     sink
@@ -53,7 +53,7 @@ fn account(text: &str, seed: u64) -> Account {
 /// Runs a scenario that must pass and returns its workload summaries.
 #[track_caller]
 fn summaries(text: &str, seed: u64) -> Vec<Summary> {
-    account(text, seed).summaries
+    run_passing(text, seed).summaries
 }
 
 /// Runs a scenario and returns its ending and the label of its error.
@@ -61,7 +61,7 @@ fn summaries(text: &str, seed: u64) -> Vec<Summary> {
 fn failure(text: &str, seed: u64) -> (Ending, String) {
     let plan = scenario::load("a.toml", text.as_bytes(), &[format!("seed={seed}")])
         .unwrap_or_else(|error| panic!("{}", error.render()));
-    let mut sink = Account::default();
+    let mut sink = WorkloadLog::default();
     let summary = runner::run(&plan, &runner::Options::default(), &mut sink).summary;
     let failure = summary.failure.map(|failure| failure.label).unwrap_or_default();
     (summary.ending, failure)
@@ -78,7 +78,7 @@ fn cluster(workload: &str, config: &str, steps: &str) -> String {
 }
 
 #[test]
-fn a_write_that_is_gone_is_missed_and_so_is_one_too_many() {
+fn lost_and_extra_writes_are_detected() {
     let then = |steps: &str| {
         let text = cluster("keys = 1", "", "'expect workload w acknowledged > 500'");
         let kept = "'expect workload w lost = 0', 'expect workload w kept = acknowledged', \
@@ -98,7 +98,7 @@ fn a_write_that_is_gone_is_missed_and_so_is_one_too_many() {
 }
 
 #[test]
-fn a_killed_master_takes_no_acknowledged_write_with_it_on_a_fast_network() {
+fn failover_on_a_fast_network_loses_no_write() {
     let steps =
         "'wait 0s..1s', 'kill 7000', 'wait until 7003 info role = master within 10s', 'wait 3s'";
     for seed in 0..20 {
@@ -120,14 +120,14 @@ const BESIDE: &str = "beside = \"7000\"\nprefix = \"{b}\"\ntimeout = \"100ms\"";
 
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all workloads:: -- --ignored"]
-fn a_client_that_is_cut_off_with_its_master_loses_what_is_acknowledged_until_that_stops() {
+fn minority_writes_are_lost_until_clusterdown() {
     let steps =
         CUT_OFF.replace(", 'wait until 7003", ", 'wait until 7000 state fail', 'wait until 7003");
     for seed in 0..20 {
-        let account = account(&cluster(BESIDE, "", &steps), seed);
-        let summary = &account.summaries[0];
-        let cut = account.done("partition 7000 | rest");
-        let stop = account.done("wait until 7000 state fail");
+        let log = run_passing(&cluster(BESIDE, "", &steps), seed);
+        let summary = &log.summaries[0];
+        let cut = log.done("partition 7000 | rest");
+        let stop = log.done("wait until 7000 state fail");
         // A PING is sent when the last PONG is half a node timeout old, and it expires after a full
         // timeout. `clusterCron` checks this every 100 ms.
         let stopped_ms = stop.since(cut).as_millis();
@@ -158,7 +158,7 @@ fn a_client_that_is_cut_off_with_its_master_loses_what_is_acknowledged_until_tha
 }
 
 #[test]
-fn what_a_node_acknowledges_at_the_address_of_another_one_is_its_own() {
+fn acknowledgement_is_attributed_to_the_node_not_the_address() {
     let text = cluster(
         "keys = 20",
         "",
@@ -172,7 +172,7 @@ fn what_a_node_acknowledges_at_the_address_of_another_one_is_its_own() {
 /// A partitioned master is replaced, but its slots are later migrated from it, along with
 /// acknowledged writes that its successor never received.
 #[test]
-fn what_comes_back_with_slots_from_a_replaced_master_is_not_lost() {
+fn writes_migrated_from_a_stale_master_are_not_lost() {
     let head = common::three_masters(1_000, "");
     let text = format!(
         "{head}version = \"redis-8.10\"\n[[workload]]\nname = \"w\"\nclients = 4\nrate = 100\nkeys = 3000\n\
@@ -186,7 +186,7 @@ fn what_comes_back_with_slots_from_a_replaced_master_is_not_lost() {
 }
 
 #[test]
-fn wait_and_min_replicas_save_a_client_that_is_cut_off() {
+fn wait_and_min_replicas_limit_minority_losses() {
     for seed in 1..=5 {
         let lost = |workload: &str, config: &str| {
             let workload = format!("{BESIDE}\n{workload}");
@@ -201,7 +201,7 @@ fn wait_and_min_replicas_save_a_client_that_is_cut_off() {
 }
 
 #[test]
-fn clients_that_check_notice_what_is_lost() {
+fn checking_clients_detect_lost_writes() {
     let workload = format!("{BESIDE}\nkeys = 100\nchecks = true");
     for seed in 1..=5 {
         let steps = format!("{CUT_OFF}, 'wait 10s'");
@@ -220,13 +220,13 @@ fn clients_that_check_notice_what_is_lost() {
 }
 
 #[test]
-fn a_workload_is_stopped_as_soon_as_nothing_is_under_way() {
+fn workload_stops_once_no_command_is_in_flight() {
     for timeout in ["500ms", "30s", "2h"] {
         let text = cluster(&format!("unbounded = true\ntimeout = \"{timeout}\""), "", "'wait 1ms'");
         let text = text.replace("rate = 200\n", "");
         for seed in 1..=5 {
-            let account = account(&text, seed);
-            let (begin, end) = (account.done("wait 1ms"), account.done("stop workload w"));
+            let log = run_passing(&text, seed);
+            let (begin, end) = (log.done("wait 1ms"), log.done("stop workload w"));
             let took = end.since(begin);
             assert!(took > Span::ZERO, "seed {seed}: a command should always be in flight");
             assert!(took < Span::millis(10), "seed {seed}: {timeout}: {took:?}");
@@ -237,7 +237,7 @@ fn a_workload_is_stopped_as_soon_as_nothing_is_under_way() {
 /// After a failover, a list contains the replicated elements followed by the newer ones. A push
 /// that got no reply may have been applied twice or not at all.
 #[test]
-fn every_element_of_a_list_is_accounted_for_when_its_master_dies() {
+fn list_elements_are_accounted_for_after_failover() {
     let text = common::three_masters(2_000, "")
         + "[[workload]]\nname = \"w\"\ncommand = \"rpush\"\nkeys = 50\nclients = 4\nreads = \"10%\"\n\
            [script]\nsteps = ['start workload w', 'wait 3s', 'cut 7000 -> 7003', 'wait 500ms',\n\
@@ -258,7 +258,7 @@ fn every_element_of_a_list_is_accounted_for_when_its_master_dies() {
 
 /// Attempts alternate between the dead master and live masters that reply with MOVED.
 #[test]
-fn redis_rb_cluster_gives_a_command_up_after_sixteen_attempts() {
+fn redis_rb_cluster_gives_up_after_16_attempts() {
     let text = "[config]\ncluster-node-timeout = 2000\ncluster-require-full-coverage = false\n\
                 [cluster]\nmasters = 3\nformed = true\n\
                 [[workload]]\nname = \"w\"\nlibrary = \"redis-rb-cluster\"\n\
@@ -322,7 +322,7 @@ impl Experiment {
 
 /// Asserts that `found` is within a factor of `percent / 100` of `expected`.
 #[track_caller]
-fn is_about(found: u64, expected: u64, percent: u64, what: &dyn std::fmt::Debug) {
+fn assert_within_factor(found: u64, expected: u64, percent: u64, what: &dyn std::fmt::Debug) {
     let (low, high) = (expected * 100 / percent, expected * percent / 100);
     assert!((low..=high).contains(&found), "{found}, not {low} to {high}: {what:?}");
 }
@@ -332,20 +332,20 @@ fn is_about(found: u64, expected: u64, percent: u64, what: &dyn std::fmt::Debug)
 fn minutes_of_partitions(minutes: u64, seed: u64) -> Experiment {
     let found = Experiment::of(minutes, seed);
     for (found_one, in_a_day) in found.frequent().into_iter().zip(PUBLISHED.frequent()) {
-        is_about(found_one, in_a_day * minutes / DAY, 200, &found);
+        assert_within_factor(found_one, in_a_day * minutes / DAY, 200, &found);
     }
     found
 }
 
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all workloads:: -- --ignored"]
-fn a_cluster_that_is_never_whole_fails_over_and_writes_as_often_as_a_real_one() {
+fn partition_experiment_matches_published_rates() {
     minutes_of_partitions(20, 69);
 }
 
 #[test]
 #[ignore = "hours of virtual time: cargo test --profile ci --test all workloads:: -- --ignored"]
-fn a_cluster_that_is_never_whole_loses_about_as_much_as_a_real_one() {
+fn partition_experiment_loses_a_plausible_number_of_writes() {
     let (minutes, seeds) = (20, [69, 1, 2, 3]);
     let lost: u64 = seeds.map(|seed| minutes_of_partitions(minutes, seed).lost).iter().sum();
     // Two hours typically lose 20 to 80 writes. Most of a day's losses come from rare bursts.
@@ -356,16 +356,16 @@ fn a_cluster_that_is_never_whole_loses_about_as_much_as_a_real_one() {
 #[test]
 #[ignore = "a day of virtual time: cargo test --release --test all workloads:: -- --ignored"]
 #[allow(clippy::disallowed_methods, reason = "the test checks wall-clock time")]
-fn a_day_of_partitions_goes_as_it_did_in_reality() {
+fn partition_experiment_matches_over_a_full_day() {
     let begin = std::time::Instant::now();
     let found = Experiment::of(DAY, 69);
     let took = begin.elapsed().as_secs();
     eprintln!("it took {took} s");
     let same = |expected: &Experiment, percent: u64| {
         for (found_one, expected) in found.frequent().into_iter().zip(expected.frequent()) {
-            is_about(found_one, expected, percent, &found);
+            assert_within_factor(found_one, expected, percent, &found);
         }
-        is_about(found.lost, expected.lost, percent, &found);
+        assert_within_factor(found.lost, expected.lost, percent, &found);
     };
     same(&DOCUMENTED, 130);
     same(&PUBLISHED, 300);
@@ -374,7 +374,7 @@ fn a_day_of_partitions_goes_as_it_did_in_reality() {
 }
 
 #[test]
-fn clients_find_the_nodes_of_the_cluster_also_behind_a_plain_server() {
+fn clients_skip_a_standalone_server() {
     let text = r#"
         [config]
         cluster-node-timeout = 2000
@@ -431,7 +431,7 @@ fn outages(clients: u32, rate: u32, steps: &str, seed: u64) -> Vec<Outage> {
 }
 
 #[test]
-fn how_long_slots_are_out_does_not_depend_on_how_many_clients_try() {
+fn outage_length_is_independent_of_client_count() {
     let steps = "'kill 7000', 'wait 10s'";
     for seed in 1..=2 {
         let found = [(50, 10), (100, 5), (500, 1)].map(|(clients, rate)| {
@@ -454,13 +454,13 @@ const FAULTS: [(&str, &str); 4] = [
 
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all workloads:: -- --ignored"]
-fn the_outages_of_a_slot_never_overlap_whatever_happens_to_however_many_clients() {
+fn outages_of_a_slot_never_overlap() {
     let fault = (0..FAULTS.len(), 0..6_u32, 1_000..8_000_u32, 10..3_000_u32);
     let plans = (1..60_u32, 1..60_u32, 0..1_000_u64, prop::collection::vec(fault, 1..5));
     let config = Config { cases: 12, failure_persistence: None, ..Config::default() };
-    let draws = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);
+    let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);
     let outcome =
-        TestRunner::new_with_rng(config, draws).run(&plans, |(clients, rate, seed, faults)| {
+        TestRunner::new_with_rng(config, rng).run(&plans, |(clients, rate, seed, faults)| {
             let steps = faults.iter().map(|&(fault, node, during, after)| {
                 let [begin, end] = [FAULTS[fault].0, FAULTS[fault].1]
                     .map(|step| step.replace("NN", &format!("0{node}")));

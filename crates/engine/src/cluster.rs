@@ -16,7 +16,7 @@ use sim_store::time::{Span, Time};
 /// then the second, and so on.
 const FIRST_PORT: u16 = 7_000;
 /// The virtual time limit for cluster startup and for a `redis-cli` invocation.
-const PATIENCE: Span = Span::secs(600);
+const TIME_LIMIT: Span = Span::secs(600);
 
 /// A simulated cluster whose nodes listen on 127.0.0.1, starting at port 7000.
 ///
@@ -110,13 +110,13 @@ impl Cluster {
     /// Returns an error if the condition does not hold within the time limit.
     pub fn run_until(
         &mut self,
-        longest: Span,
-        is_so: impl Fn(&View) -> bool,
+        timeout: Span,
+        condition: impl Fn(&View) -> bool,
     ) -> Result<Span, ClusterError> {
-        let (begun, view) = (self.stage.now(), Rc::clone(&self.view));
-        match self.stage.run_until_so(begun + longest, |_| is_so(&view.borrow()))? {
-            true => Ok(self.stage.now().since(begun)),
-            false => Err(ClusterError::TooLate(longest)),
+        let (start, view) = (self.stage.now(), Rc::clone(&self.view));
+        match self.stage.run_until_condition(start + timeout, |_| condition(&view.borrow()))? {
+            true => Ok(self.stage.now().since(start)),
+            false => Err(ClusterError::TooLate(timeout)),
         }
     }
 
@@ -132,8 +132,8 @@ impl Cluster {
         let words = words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
         let Stage { world, tools, .. } = &mut self.stage;
         let tool = tools.start(world, Invocation { words, ..Invocation::default() });
-        let limit = world.now() + PATIENCE;
-        self.stage.run_until_so(limit, |stage| stage.tools.status(tool) != Status::Running)?;
+        let limit = world.now() + TIME_LIMIT;
+        self.stage.run_until_condition(limit, |stage| stage.tools.status(tool) != Status::Running)?;
         let Stage { world, tools, .. } = &mut self.stage;
         let status = tools.status(tool);
         let printed = tools.printed(tool, |printed| {
@@ -145,7 +145,7 @@ impl Cluster {
             Status::Ended(_) => Ok(String::from_utf8_lossy(&printed).into_owned()),
             Status::Stuck(why) => Err(ClusterError::Tool(why.to_string())),
             Status::Asks { question } => Err(ClusterError::Tool(format!("waiting for input at the prompt `{question}`"))),
-            Status::Running | Status::Interrupted => Err(ClusterError::TooLate(PATIENCE)),
+            Status::Running | Status::Interrupted => Err(ClusterError::TooLate(TIME_LIMIT)),
         }
     }
 
@@ -202,9 +202,9 @@ impl ClusterBuilder {
         let mut stage = Stage::new(setup);
         let view = Rc::new(RefCell::new(View::default()));
         stage.world.observe(Box::new(Rc::clone(&view)));
-        match stage.run_until_rest(stage.now() + PATIENCE)? && view.borrow().serves_all_slots() {
+        match stage.run_until_quiescent(stage.now() + TIME_LIMIT)? && view.borrow().serves_all_slots() {
             true => Ok(Cluster { stage, view }),
-            false => Err(ClusterError::TooLate(PATIENCE)),
+            false => Err(ClusterError::TooLate(TIME_LIMIT)),
         }
     }
 }
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_waited_for_in_vain_is_an_error() {
+    fn unmet_condition_times_out() {
         let mut cluster = cluster();
         let (begun, master) = (cluster.now(), cluster.at(7_000).unwrap());
         let never = cluster.run_until(Span::secs(5), |view| view.has_failed(master));
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_fail_in_the_order_of_the_protocol() {
+    fn killed_master_goes_through_pfail_fail_and_failover() {
         let mut cluster = cluster();
         let (master, replica) = (cluster.at(7_000).unwrap(), cluster.at(7_003).unwrap());
         cluster.apply(Fault::Kill(master)).unwrap();
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_setting_and_a_tool_that_asks_are_errors() {
+    fn invalid_settings_and_cli_arguments_are_errors() {
         assert!(Cluster::build(Seed(1)).set("cluster-node-timeout", "soon").start().is_err());
         let mut cluster = cluster();
         assert!(cluster.redis_cli("-p 7000 get 'key").is_err());

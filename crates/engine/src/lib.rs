@@ -6,6 +6,7 @@
 pub mod admin;
 pub mod cluster;
 pub mod codec;
+mod compat;
 pub mod invariants;
 pub mod network;
 pub mod stage;

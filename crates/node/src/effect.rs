@@ -15,7 +15,7 @@ pub(crate) mod unframe;
 use std::sync::Arc;
 
 use crate::Milestone;
-use crate::table::Drawn;
+use crate::table::GossipScratch;
 use crate::table::PeerIx;
 use crate::wire::packet::{Packet, PacketPool};
 use crate::wire::replication::ReplMessage;
@@ -195,7 +195,7 @@ pub enum Effect {
 impl Effect {
     /// Returns true if the effect sends data to another node or a client.
     #[must_use]
-    pub fn leaves_the_process(&self) -> bool {
+    pub fn is_output(&self) -> bool {
         matches!(
             self,
             Effect::Send(..) | Effect::ReplSend(..) | Effect::Frame(..) | Effect::Reply(..)
@@ -217,7 +217,7 @@ pub struct Outbox {
     /// The lowest connection number that has never been used.
     pub next_connection: u32,
     /// Scratch space for gossip selection. It holds no state between calls, so all nodes share it.
-    pub drawn: Drawn,
+    pub drawn: GossipScratch,
     /// Scratch space for the peers that the cron has to check.
     pub silent: Vec<PeerIx>,
     /// The lowest log level that an observer wants. Lines below it are never formatted.
@@ -281,19 +281,19 @@ impl Outbox {
     /// Emits an event notice if there is an observer.
     pub fn notice(&mut self, notice: Notice) {
         if self.notices {
-            self.tell(notice);
+            self.push_notice(notice);
         }
     }
 
     /// Builds and emits a view notice if an observer wants them.
     #[inline]
-    pub fn belief(&mut self, belief: impl FnOnce() -> Notice) {
+    pub fn view_notice(&mut self, view_notice: impl FnOnce() -> Notice) {
         if self.beliefs {
-            self.tell(belief());
+            self.push_notice(view_notice());
         }
     }
 
-    fn tell(&mut self, notice: Notice) {
+    fn push_notice(&mut self, notice: Notice) {
         self.has_told = true;
         self.effects.push(Effect::Notice(notice));
     }

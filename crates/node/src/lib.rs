@@ -27,6 +27,7 @@ macro_rules! warning {
 
 pub mod bus;
 pub mod clients;
+mod compat;
 pub mod config;
 pub mod effect;
 #[cfg(test)]
@@ -64,7 +65,7 @@ const CLUSTER_CRON_PERIOD: Span = Span::millis(100);
 const REPLICATION_CRON_PERIOD: Span = Span::secs(1);
 
 /// A gap between cron runs longer than this is reported as a stall.
-const STALL: Millis = Millis(300);
+const STALL_THRESHOLD: Millis = Millis(300);
 
 /// The interval at which key and client counts are logged, if `loglevel` allows it (§13.1).
 const REPORT_PERIOD: Span = Span::secs(5);
@@ -94,9 +95,9 @@ impl Node {
     /// Handles one input as one iteration of the event loop, including the `beforeSleep` work
     /// (§0.1, §0.4).
     pub fn handle(&mut self, input: Input<'_>, ctx: &mut Ctx<'_>) {
-        self.disturb(&input);
+        self.invalidate_idle_cron(&input);
         let sent_before = ctx.out.effects.len();
-        let mut reads_on = false;
+        let mut keeps_reading = false;
         // The most common inputs own no heap data, and calling their destructor costs 1% of run
         // time.
         let input = ManuallyDrop::new(input);
@@ -108,10 +109,10 @@ impl Node {
                 // postponed only if this packet caused nothing to be sent.
                 let can_wait = packet.kind == MessageType::Fail
                     && self.config.version.has(Rule::FailureActsAtOnce);
-                reads_on = ctx.out.reads_on && (can_wait || !self.bus.must_save());
+                keeps_reading = ctx.out.reads_on && (can_wait || !self.bus.must_save());
             }
             // `serverCron` does not run during a load or a busy script (15.37).
-            Input::Tick if self.is_loading() || self.clients.scripts.are_busy() => {}
+            Input::Tick if self.is_loading() || self.clients.scripts.is_busy() => {}
             Input::Tick => self.server_cron(ctx),
             Input::LinkLost(end, loss) => {
                 self.with_bus(ctx, |bus, ctx| bus.link_lost(ctx, &end, loss))
@@ -122,8 +123,8 @@ impl Node {
             }
         }
         if self.process.stage == BootStage::Ended {
-            Node::cut_off(ctx);
-        } else if reads_on {
+            Node::discard_effects_after_exit(ctx);
+        } else if keeps_reading {
             ctx.out.owes_rest = true;
         } else if !self.is_loading() {
             self.before_sleep(ctx);
@@ -136,21 +137,21 @@ impl Node {
             effect::unframe::unframe(&mut ctx.out.effects);
         }
         if ctx.out.beliefs {
-            self.tell_beliefs(ctx, !reads_on);
+            self.publish_view(ctx, !keeps_reading);
         }
     }
 
-    /// Publishes changes in this node's view to observers. If `is_all` is set, also ends the batch
+    /// Publishes changes in this node's view to observers. If `ends_batch` is set, also ends the batch
     /// of notices.
     #[inline]
-    pub(crate) fn tell_beliefs(&mut self, ctx: &mut Ctx<'_>, is_all: bool) {
+    pub(crate) fn publish_view(&mut self, ctx: &mut Ctx<'_>, ends_batch: bool) {
         let master_link = self.replication.upstream.is_connected();
-        if self.bus.has_told_all(ctx, &self.config, master_link) {
+        if self.bus.is_view_published(ctx, &self.config, master_link) {
             return;
         }
-        self.bus.tell_beliefs(ctx, &self.config, master_link);
-        if is_all {
-            self.bus.end_telling(ctx);
+        self.bus.publish_view(ctx, &self.config, master_link);
+        if ends_batch {
+            self.bus.end_notice_batch(ctx);
         }
     }
 
@@ -181,17 +182,17 @@ impl Node {
             Input::ClientAccepted(client) => self.client_accepted(ctx, client),
             Input::Command(client, args) => {
                 self.process.cached_time = ctx.now.millis();
-                self.clients.speaks = Some(client);
-                let met = self.bus.pending_meetings();
+                self.clients.current = Some(client);
+                let pending_before = self.bus.pending_meets();
                 command::execute(self, client, &args, ctx);
-                if self.bus.pending_meetings() > met {
+                if self.bus.pending_meets() > pending_before {
                     let client = self.requester();
-                    self.with_bus(ctx, |bus, ctx| bus.log_meeting(ctx, met, &client));
+                    self.with_bus(ctx, |bus, ctx| bus.log_meet(ctx, pending_before, &client));
                 }
             }
-            Input::ClientGone(client) => command::client_gone(self, client, ctx),
+            Input::ClientGone(client) => command::client_disconnected(self, client, ctx),
             Input::CallDone(result) => command::call_done(self, result, ctx),
-            Input::Terminate if self.is_loading() => self.give_up_loading(ctx),
+            Input::Terminate if self.is_loading() => self.terminate_while_loading(ctx),
             Input::Terminate => self.process.terminating = true,
         }
     }
@@ -224,41 +225,41 @@ impl Node {
 
     /// Runs the periodic tasks in the same order as `serverCron` (§0.1.4).
     fn server_cron(&mut self, ctx: &mut Ctx<'_>) {
-        if self.looks_only_after_peers(ctx) {
+        if self.try_peers_only_cron(ctx) {
             return;
         }
         let stall = ctx.now.millis() - self.process.cached_time;
-        if stall > STALL {
+        if stall > STALL_THRESHOLD {
             self.bus.note_stall(ctx.now.millis());
-            ctx.out.belief(|| Notice::Stalled(stall));
+            ctx.out.view_notice(|| Notice::Stalled(stall));
         }
         self.process.cached_time = ctx.now.millis();
         if self.process.terminating {
             command::shutdown(self, ctx);
             return;
         }
-        if self.logs(ctx, Level::Verbose) && self.every(REPORT_PERIOD) {
-            self.report(ctx);
+        if self.logs(ctx, Level::Verbose) && self.run_with_period(REPORT_PERIOD) {
+            self.log_stats(ctx);
         }
         command::cron(self, ctx);
-        if self.every(REPLICATION_CRON_PERIOD) {
+        if self.run_with_period(REPLICATION_CRON_PERIOD) {
             self.replication_cron(ctx);
         }
-        if self.in_cluster_mode() && self.every(CLUSTER_CRON_PERIOD) {
+        if self.in_cluster_mode() && self.run_with_period(CLUSTER_CRON_PERIOD) {
             self.with_bus(ctx, Bus::cluster_cron);
             self.slot_migration_cron(ctx);
         }
         self.process.cron_loops += 1;
-        self.look_ahead();
+        self.plan_idle_crons();
     }
 
     /// Logs the number of keys and connected clients.
-    fn report(&self, ctx: &mut Ctx<'_>) {
+    fn log_stats(&self, ctx: &mut Ctx<'_>) {
         /// The initial size of a Redis hash table, which doubles whenever it fills up.
-        const SMALLEST: usize = 4;
+        const INITIAL_HT_SIZE: usize = 4;
         let (keys, expiring) = (self.keys.len(), self.keys.expiring());
         if keys > 0 {
-            let slots = keys.next_power_of_two().max(SMALLEST);
+            let slots = keys.next_power_of_two().max(INITIAL_HT_SIZE);
             let text = format_args!("DB 0: {keys} keys ({expiring} volatile) in {slots} slots HT.");
             self.log(ctx, Level::Verbose, text);
         }
@@ -272,7 +273,7 @@ impl Node {
 
     /// Returns true if a task with this period is due in the current cron run, like
     /// `run_with_period` (§0.1.4).
-    fn every(&self, period: Span) -> bool {
+    fn run_with_period(&self, period: Span) -> bool {
         let tick = self.tick_period();
         period <= tick
             || self.process.cron_loops.is_multiple_of(period.as_millis() / tick.as_millis())
@@ -295,7 +296,7 @@ impl Node {
 
     /// Writes a log line with the given role character, reworded to match the simulated release.
     pub(crate) fn log_as(&self, ctx: &mut Ctx<'_>, role: Role, level: Level, text: String) {
-        let (level, text) = self.config.version.release().words(level, text);
+        let (level, text) = self.config.version.release().reword_log(level, text);
         // Later releases log some lines at a lower level, so check again.
         if self.logs(ctx, level) {
             ctx.out.effects.push(Effect::Log { level, role, text });
@@ -316,7 +317,7 @@ mod tests {
     use crate::replication::upstream::Upstream;
 
     #[test]
-    fn a_cron_saves_then_replicates_then_looks_after_the_cluster_0_1_4() {
+    fn cron_runs_save_then_replication_then_cluster_0_1_4() {
         let mut lab = Lab::formed(3, 3, 15_000);
         lab.run(4_000);
         lab.ask(3, "CLUSTER FAILOVER FORCE");
@@ -325,7 +326,7 @@ mod tests {
         node.server.storage.last_save = 0;
         node.replication.upstream = Upstream::Waiting;
         node.process.cron_loops = node.process.cron_loops.next_multiple_of(10);
-        lab.forget_records();
+        lab.clear_records();
         lab.input(3, Input::Tick);
         let at = |start: &str| {
             let found = lab.lines.iter().position(|line| line.text.starts_with(start));

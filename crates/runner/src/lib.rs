@@ -1,5 +1,6 @@
 //! This crate never opens a file or a socket.
 
+mod compat;
 pub mod lesson;
 pub mod report;
 pub mod runner;

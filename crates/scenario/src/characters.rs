@@ -47,13 +47,13 @@ pub(super) fn is_dash(c: char) -> bool {
 
 /// Returns true if `c` has no visible width.
 pub(super) fn is_invisible(c: char) -> bool {
-    describe(c).is_some_and(|(_, meant)| meant == NOTHING)
+    describe(c).is_some_and(|(_, replacement)| replacement == NOTHING)
 }
 
 /// Returns the name of a lookalike character and its suggested replacement.
 pub(super) fn describe(c: char) -> Option<(&'static str, &'static str)> {
-    let (_, name, meant) = NAMES.iter().find(|(range, ..)| range.contains(&c))?;
-    Some((name, meant))
+    let (_, name, replacement) = NAMES.iter().find(|(range, ..)| range.contains(&c))?;
+    Some((name, replacement))
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ pub enum Condition {
     /// The node knows this many nodes, including itself.
     Knows(NodeNo, u64),
     /// The first node lists the second with this status in CLUSTER NODES.
-    Sees(NodeNo, NodeNo, Sight),
+    Sees(NodeNo, NodeNo, PeerStatus),
     /// Compares a numeric field of the node's CLUSTER INFO.
     Field(NodeNo, Field, Comparison, Operand),
     /// The node stores a key with this string value.
@@ -55,24 +55,24 @@ impl Condition {
     ///
     /// A wait for PFAIL must also end on FAIL, because a node can be marked as failed without ever
     /// being listed as `fail?`.
-    pub fn past_suspicion(&self) -> Option<Condition> {
+    pub fn with_pfail_as_fail(&self) -> Option<Condition> {
         match self {
-            Condition::Sees(node, other, Sight::Pfail) => {
-                Some(Condition::Sees(*node, *other, Sight::Fail))
+            Condition::Sees(node, other, PeerStatus::Pfail) => {
+                Some(Condition::Sees(*node, *other, PeerStatus::Fail))
             }
             Condition::Each(each) => {
-                let failed = each.iter().map(|(node, it)| Some((*node, it.past_suspicion()?)));
+                let failed = each.iter().map(|(node, it)| Some((*node, it.with_pfail_as_fail()?)));
                 failed.collect::<Option<_>>().map(Condition::Each)
             }
-            Condition::All(parts) if parts.iter().any(|part| part.past_suspicion().is_some()) => {
-                let past = |part: &Condition| part.past_suspicion().unwrap_or_else(|| part.clone());
+            Condition::All(parts) if parts.iter().any(|part| part.with_pfail_as_fail().is_some()) => {
+                let past = |part: &Condition| part.with_pfail_as_fail().unwrap_or_else(|| part.clone());
                 Some(Condition::All(parts.iter().map(past).collect()))
             }
             // `a or b` is stored as `not (not a and not b)`.
             Condition::Not(inner) => {
                 let Condition::All(parts) = &**inner else { return None };
                 let past = parts.iter().filter_map(|part| match part {
-                    Condition::Not(alternative) => alternative.past_suspicion(),
+                    Condition::Not(alternative) => alternative.with_pfail_as_fail(),
                     _ => None,
                 });
                 let past: Vec<_> = past.map(|it| Condition::Not(Box::new(it))).collect();
@@ -91,7 +91,7 @@ impl Condition {
         let not = |condition| Condition::Not(Box::new(condition));
         let parts = roster.members().filter(|peer| *peer != node).flat_map(|peer| {
             let views =
-                [Condition::Sees(peer, node, Sight::Ok), Condition::Sees(node, peer, Sight::Ok)];
+                [Condition::Sees(peer, node, PeerStatus::Ok), Condition::Sees(node, peer, PeerStatus::Ok)];
             let is_pending = |view| Condition::All(vec![not(Condition::Knows(peer, 1)), not(view)]);
             [Condition::Running(node, true)]
                 .into_iter()
@@ -111,7 +111,7 @@ pub enum State {
 
 /// The status of a node in another node's CLUSTER NODES output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Sight {
+pub enum PeerStatus {
     Fail,
     /// Listed with the `fail?` flag.
     Pfail,
@@ -153,16 +153,16 @@ pub enum Comparison {
 pub(crate) const STATES: [(&str, State); 2] = [("ok", State::Ok), ("fail", State::Fail)];
 
 /// The keywords that can follow `sees NODE`.
-pub const SIGHTS: [(&str, Sight); 9] = [
-    ("ok", Sight::Ok),
-    ("fail", Sight::Fail),
-    ("pfail", Sight::Pfail),
-    ("connected", Sight::Connected),
-    ("disconnected", Sight::Disconnected),
-    ("handshake", Sight::Handshake),
-    ("master", Sight::Master),
-    ("replica", Sight::Replica),
-    ("unknown", Sight::Unknown),
+pub const PEER_STATUSES: [(&str, PeerStatus); 9] = [
+    ("ok", PeerStatus::Ok),
+    ("fail", PeerStatus::Fail),
+    ("pfail", PeerStatus::Pfail),
+    ("connected", PeerStatus::Connected),
+    ("disconnected", PeerStatus::Disconnected),
+    ("handshake", PeerStatus::Handshake),
+    ("master", PeerStatus::Master),
+    ("replica", PeerStatus::Replica),
+    ("unknown", PeerStatus::Unknown),
 ];
 
 pub(crate) const COMPARISONS: [(&str, Comparison); 5] = [
@@ -174,7 +174,7 @@ pub(crate) const COMPARISONS: [(&str, Comparison); 5] = [
 ];
 
 /// The keywords that can start a condition. A condition can also start with a node.
-pub const OPENINGS: [&str; 7] = ["not", "all", "cluster", "nodes", "epochs", "slot", "output"];
+pub const CONDITION_KEYWORDS: [&str; 7] = ["not", "all", "cluster", "nodes", "epochs", "slot", "output"];
 /// The keywords that can follow a node in a condition.
 pub const PREDICATES: [&str; 5] = ["sees", "state", "knows", "running", "stopped"];
 
@@ -199,7 +199,7 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     let mut subject = cursor.clone();
     let word = cursor.take("a condition")?;
     match word.text.as_str() {
-        "not" => opposite(cursor),
+        "not" => negation(cursor),
         "cluster" => Ok(Condition::Cluster(cursor.one_of("`ok` or `fail`", &STATES)?)),
         "nodes" => cursor.keyword("agree").map(|_| Condition::NodesAgree),
         "epochs" => cursor.keyword("differ").map(|_| Condition::EpochsDiffer),
@@ -219,11 +219,11 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
 }
 
 /// Parses the condition after `not`. Double negation is rejected, which also bounds the recursion.
-fn opposite(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
+fn negation(cursor: &mut Cursor<'_>) -> Result<Condition, Diagnostic> {
     if let Some(second) = cursor.take_if("not") {
-        let mistake =
+        let error =
             Diagnostic::new("only one `not` is allowed", second.span.clone(), "second `not`");
-        return Err(mistake.hint("remove both, since they cancel out"));
+        return Err(error.hint("remove both, since they cancel out"));
     }
     Ok(Condition::Not(Box::new(parse(cursor)?)))
 }
@@ -293,8 +293,8 @@ fn of_nodes(first: &Word, cursor: &mut Cursor<'_>) -> Result<Condition, Diagnost
         || matches!(first.text.as_str(), "zone" | "host")
         || cursor.begins_with_node(first);
     if !looks_like_node {
-        let error = unknown(first, "a condition", &OPENINGS.map(|word| (word, ())));
-        return Err(match suggest::nearest(&first.text, OPENINGS) {
+        let error = unknown(first, "a condition", &CONDITION_KEYWORDS.map(|word| (word, ())));
+        return Err(match suggest::nearest(&first.text, CONDITION_KEYWORDS) {
             Some(_) => error,
             None => error.hint(EXAMPLES),
         });
@@ -343,20 +343,20 @@ fn sees(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnos
         Some(_) => vec![node],
         None => cursor.node_list()?,
     };
-    let mut sight = cursor.one_of("a flag, such as `fail` or `master`", &SIGHTS)?;
-    if sight == Sight::Replica && cursor.take_if("of").is_some() {
-        sight = Sight::ReplicaOf(cursor.node()?);
+    let mut status = cursor.one_of("a flag, such as `fail` or `master`", &PEER_STATUSES)?;
+    if status == PeerStatus::Replica && cursor.take_if("of").is_some() {
+        status = PeerStatus::ReplicaOf(cursor.node()?);
     }
-    Ok(seen.into_iter().map(|seen| Condition::Sees(node, seen, sight)).collect())
+    Ok(seen.into_iter().map(|seen| Condition::Sees(node, seen, status)).collect())
 }
 
 /// Parses `knows COUNT` or `knows NODE…`.
 fn knows(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagnostic> {
-    let most = cursor.roster().len() as u64;
-    let count = |text: &str| units::count(text, 1, most);
+    let max = cursor.roster().len() as u64;
+    let count = |text: &str| units::count(text, 1, max);
     if cursor.peek().is_some_and(|word| count(&word.text).is_err() && cursor.begins_with_node(word))
     {
-        let knows = |peer| Condition::Not(Box::new(Condition::Sees(node, peer, Sight::Unknown)));
+        let knows = |peer| Condition::Not(Box::new(Condition::Sees(node, peer, PeerStatus::Unknown)));
         return Ok(cursor.node_list()?.into_iter().map(knows).collect());
     }
     Ok(vec![Condition::Knows(node, cursor.value("the number of known nodes", count)?)])
@@ -367,7 +367,7 @@ fn field_or_key(
     word: &Word,
     cursor: &mut Cursor<'_>,
 ) -> Result<Condition, Diagnostic> {
-    let Some((name, most)) = CLUSTER_INFO.iter().find(|(name, _)| *name == word.text) else {
+    let Some((name, max)) = CLUSTER_INFO.iter().find(|(name, _)| *name == word.text) else {
         let name = &word.text;
         if cursor.peek_is("=") && fields::is_likely_key(name) {
             cursor.add_note(Some(format!(
@@ -391,7 +391,7 @@ fn field_or_key(
         let other = Operand::Field(Field(value.text.clone()));
         return Ok(Condition::Field(node, field, comparison, other));
     }
-    let number = units::count(&value.text, 0, *most);
+    let number = units::count(&value.text, 0, *max);
     let number = number.map_err(|error| bad_value("a number", &value.text, value.span.clone(), error))?;
     Ok(Condition::Field(node, field, comparison, Operand::Number(number)))
 }

@@ -8,12 +8,12 @@ use std::fmt;
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 
 use crate::characters;
-use crate::source::{Bytes, Source, char_start};
-use crate::units::several;
-use crate::visible::cited;
+use crate::source::{ByteSpan, Source, char_start};
+use crate::units::plural;
+use crate::visible::sanitised;
 
 /// The maximum number of errors to display per file. Further errors are only counted.
-const SHOWN_MAX: usize = 20;
+const MAX_SHOWN: usize = 20;
 
 /// The prefix of the label of a failed condition.
 pub const FOUND: &str = "found: ";
@@ -24,11 +24,11 @@ pub struct Diagnostic {
     /// The headline: one lowercase sentence without a full stop.
     pub message: String,
     /// The byte range to underline.
-    pub span: Bytes,
+    pub span: ByteSpan,
     /// The text shown under the span, usually "expected ...".
     pub label: String,
     /// Secondary spans and their labels, such as "first used here".
-    pub context: Vec<(Bytes, String)>,
+    pub context: Vec<(ByteSpan, String)>,
     /// A suggestion for how to fix the error.
     pub hint: Option<String>,
     /// The category of the error, used to suppress follow-on errors.
@@ -66,7 +66,7 @@ pub struct Rejected {
 
 impl Diagnostic {
     /// Creates an error that underlines `span` with `label`.
-    pub fn new(message: impl Into<String>, span: Bytes, label: impl Into<String>) -> Diagnostic {
+    pub fn new(message: impl Into<String>, span: ByteSpan, label: impl Into<String>) -> Diagnostic {
         Diagnostic {
             message: message.into(),
             span,
@@ -99,7 +99,7 @@ impl Diagnostic {
 
     /// Adds a secondary span with a label.
     #[must_use]
-    pub fn see(mut self, span: Bytes, label: impl Into<String>) -> Diagnostic {
+    pub fn see(mut self, span: ByteSpan, label: impl Into<String>) -> Diagnostic {
         self.context.push((span, label.into()));
         self
     }
@@ -113,7 +113,7 @@ impl Diagnostic {
     /// Points out the first lookalike or invisible character in the span. Without this, the
     /// underlined word would appear to be correct.
     #[must_use]
-    pub fn name_odd_characters(self, source: &Source) -> Diagnostic {
+    pub fn explain_lookalikes(self, source: &Source) -> Diagnostic {
         let piece = source.piece(self.span.start);
         let begin = self.span.start.saturating_sub(piece.start);
         let text = piece.text.get(begin..).unwrap_or_default();
@@ -123,8 +123,8 @@ impl Diagnostic {
         let odd = word.and_then(|word| {
             word.char_indices().find_map(|(at, c)| Some((at, c, characters::describe(c)?)))
         });
-        let Some((at, c, (name, meant))) = odd else { return self };
-        let hint = match meant {
+        let Some((at, c, (name, replacement))) = odd else { return self };
+        let hint = match replacement {
             characters::NOTHING => "delete it".to_owned(),
             plain => format!("write {plain}"),
         };
@@ -163,13 +163,13 @@ impl Rejected {
     #[must_use]
     pub fn render(&self) -> String {
         let mut text = String::new();
-        for diagnostic in self.diagnostics.iter().take(SHOWN_MAX) {
+        for diagnostic in self.diagnostics.iter().take(MAX_SHOWN) {
             text.push_str(&render(&self.source, diagnostic));
             text.push_str("\n\n");
         }
-        let rest = self.diagnostics.len().saturating_sub(SHOWN_MAX);
-        if rest > 0 {
-            let rest = several(rest, "more error");
+        let hidden = self.diagnostics.len().saturating_sub(MAX_SHOWN);
+        if hidden > 0 {
+            let rest = plural(hidden, "more error");
             text.push_str(&format!("error: {rest} not shown\n\n"));
         }
         text.truncate(text.trim_end().len());
@@ -181,29 +181,29 @@ impl Rejected {
 /// Renders one diagnostic as text with ANSI colours.
 #[must_use]
 pub fn render(source: &Source, diagnostic: &Diagnostic) -> String {
-    let mut group = Group::with_title(Level::ERROR.primary_title(cited(&diagnostic.message)));
+    let mut group = Group::with_title(Level::ERROR.primary_title(sanitised(&diagnostic.message)));
     let home = source.piece(diagnostic.span.start);
-    let mut snippet = Snippet::source(&home.text).path(cited(&home.name)).annotation(
+    let mut snippet = Snippet::source(&home.text).path(sanitised(&home.name)).annotation(
         AnnotationKind::Primary
-            .span(within(&diagnostic.span, home.start, &home.text))
-            .label(cited(&diagnostic.label)),
+            .span(local_span(&diagnostic.span, home.start, &home.text))
+            .label(sanitised(&diagnostic.label)),
     );
     let mut elsewhere = Vec::new();
     for (span, label) in &diagnostic.context {
         let piece = source.piece(span.start);
         let annotation = AnnotationKind::Context
-            .span(within(span, piece.start, &piece.text))
-            .label(cited(label));
+            .span(local_span(span, piece.start, &piece.text))
+            .label(sanitised(label));
         if piece.start == home.start {
             snippet = snippet.annotation(annotation);
         } else {
             elsewhere
-                .push(Snippet::source(&piece.text).path(cited(&piece.name)).annotation(annotation));
+                .push(Snippet::source(&piece.text).path(sanitised(&piece.name)).annotation(annotation));
         }
     }
     group = group.element(snippet).elements(elsewhere);
     if let Some(hint) = &diagnostic.hint {
-        group = group.element(Level::HELP.with_name("hint").message(cited(hint)));
+        group = group.element(Level::HELP.with_name("hint").message(sanitised(hint)));
     }
     Renderer::styled().render(&[group])
 }
@@ -212,7 +212,7 @@ pub fn render(source: &Source, diagnostic: &Diagnostic) -> String {
 ///
 /// The renderer always prints the whole underlined text, so a very long span is truncated to its
 /// beginning.
-fn within(span: &Bytes, start: usize, text: &str) -> Bytes {
+fn local_span(span: &ByteSpan, start: usize, text: &str) -> ByteSpan {
     const MARKED_MAX: usize = 300;
     let from = char_start(text, span.start.saturating_sub(start));
     let to = char_start(text, span.end.saturating_sub(start)).max(from);
@@ -225,7 +225,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rejected_scenario_is_an_error_that_shows_the_mistakes() {
+    fn rejected_displays_its_diagnostics() {
         let error = crate::load("a.toml", b"sed = 1", &[]).map(|_| ());
         let error: Box<dyn Error> = error.unwrap_err().into();
         assert!(error.to_string().starts_with("error: unknown key `sed`"), "{error}");
@@ -234,9 +234,9 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_seen_is_named() {
+    fn invisible_characters_are_named() {
         let source = Source::new("a.toml", "kill 7000\u{200b} –p ok");
-        let at = |span| Diagnostic::new("unknown", span, "no").name_odd_characters(&source);
+        let at = |span| Diagnostic::new("unknown", span, "no").explain_lookalikes(&source);
         let seen = "this is a zero width space (U+200B): delete it".to_owned();
         assert_eq!(at(5..12).context, [(9..12, seen)]);
         assert_eq!(at(13..16).label, "this is an en dash (U+2013)");

@@ -1,11 +1,11 @@
 //! Generates a starter scenario from an existing cluster, with a script that kills one master.
 
 use crate::diagnostic::Rejected;
-use crate::listing::{self, ListedCluster, ListedNode, Mistake};
+use crate::listing::{self, ListedCluster, ListedNode, ListingError};
 use crate::located::Located;
 use crate::plan::listing_mistakes;
 use crate::source::Source;
-use crate::units::several;
+use crate::units::plural;
 use crate::{reject, text};
 use sim_store::rules::majority;
 
@@ -25,7 +25,7 @@ pub fn cluster(name: &str, bytes: &[u8]) -> Result<ListedCluster, Box<Rejected>>
 /// Returns the errors from `read`.
 pub fn read_all<T>(
     files: &[(String, Vec<u8>)],
-    read: impl FnOnce(&[(usize, &str)]) -> Result<T, Vec<Mistake>>,
+    read: impl FnOnce(&[(usize, &str)]) -> Result<T, Vec<ListingError>>,
 ) -> Result<T, Box<Rejected>> {
     let texts: Vec<String> = files.iter().map(|(_, bytes)| text::decode(bytes).0).collect();
     let mut source: Option<Source> = None;
@@ -40,11 +40,11 @@ pub fn read_all<T>(
         };
         placed.push((start, text.as_str()));
     }
-    read(&placed).or_else(|mistakes| {
+    read(&placed).or_else(|errors| {
         // Offsets are relative to the start of the first file.
         let all = Located { span: 0..0, value: String::new() };
         let source = source.unwrap_or_else(|| Source::new("", ""));
-        reject(source, listing_mistakes(&all, mistakes))
+        reject(source, listing_mistakes(&all, errors))
     })
 }
 
@@ -52,19 +52,19 @@ pub fn read_all<T>(
 ///
 /// # Errors
 /// Fails if the listing is invalid or incomplete.
-pub fn of(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
-    cluster(name, bytes).map(|cluster| written(&cluster))
+pub fn from_listing(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
+    cluster(name, bytes).map(|cluster| generate(&cluster))
 }
 
 /// Generates a scenario for `cluster`.
 #[must_use]
-pub fn written(cluster: &ListedCluster) -> String {
-    written_as(cluster, None)
+pub fn generate(cluster: &ListedCluster) -> String {
+    generate_with_version(cluster, None)
 }
 
 /// Generates a scenario for `cluster` whose nodes run `version`.
 #[must_use]
-pub fn written_as(cluster: &ListedCluster, version: Option<&str>) -> String {
+pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> String {
     let version = version.map_or_else(String::new, |version| {
         format!("version = \"{version}\" # see `sim versions` for the choices\n")
     });
@@ -73,17 +73,17 @@ pub fn written_as(cluster: &ListedCluster, version: Option<&str>) -> String {
     let mut hosts: Vec<_> = nodes.iter().map(|node| node.address.ip()).collect();
     hosts.sort_unstable();
     hosts.dedup();
-    let who = format!("{}, {}", several(nodes.len(), "node"), several(hosts.len(), "host"));
+    let counts = format!("{}, {}", plural(nodes.len(), "node"), plural(hosts.len(), "host"));
     let (title, steps) = match victim(cluster) {
         Some((victim, witness)) => {
-            let title = format!("Failover after {} is killed", victim.called());
+            let title = format!("Failover after {} is killed", victim.display_name());
             (title, failover(cluster, victim, witness))
         }
-        None => ("Current state of the cluster".to_owned(), look(nodes)),
+        None => ("Current state of the cluster".to_owned(), inspection_steps(nodes)),
     };
     let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
     format!(
-        "# Generated from CLUSTER NODES: {masters} masters with slots, {who}.\n\
+        "# Generated from CLUSTER NODES: {masters} masters with slots, {counts}.\n\
          # Run this scenario with `sim run FILE`.\n\
          title = \"{title}\"\n\
          seed  = 1 # try other seeds with `sim run FILE --seed 2`\n\n\
@@ -107,19 +107,19 @@ fn victim(cluster: &ListedCluster) -> Option<(&ListedNode, &ListedNode)> {
     if alive.saturating_sub(1) < majority(masters.len()) {
         return None;
     }
-    let heirs = |master: &ListedNode| {
-        heirs(nodes, master).map(|heir| heir.address.ip()).collect::<Vec<_>>()
+    let replica_ips = |master: &ListedNode| {
+        eligible_replicas(nodes, master).map(|replica| replica.address.ip()).collect::<Vec<_>>()
     };
-    let is_apart =
-        |master: &&&ListedNode| heirs(master).iter().any(|ip| *ip != master.address.ip());
-    let has_heir = |master: &&&ListedNode| master.is_up && !heirs(master).is_empty();
-    let able = || masters.iter().filter(has_heir);
-    let victim = *able().find(is_apart).or_else(|| able().next())?;
+    let has_remote_replica =
+        |master: &&&ListedNode| replica_ips(master).iter().any(|ip| *ip != master.address.ip());
+    let has_replica = |master: &&&ListedNode| master.is_up && !replica_ips(master).is_empty();
+    let candidates = || masters.iter().filter(has_replica);
+    let victim = *candidates().find(has_remote_replica).or_else(|| candidates().next())?;
     let witness = masters.iter().find(|node| node.is_up && node.id != victim.id)?;
     Some((victim, witness))
 }
 
-fn heirs<'n>(nodes: &'n [ListedNode], master: &ListedNode) -> impl Iterator<Item = &'n ListedNode> {
+fn eligible_replicas<'n>(nodes: &'n [ListedNode], master: &ListedNode) -> impl Iterator<Item = &'n ListedNode> {
     let id = master.id;
     nodes
         .iter()
@@ -127,26 +127,26 @@ fn heirs<'n>(nodes: &'n [ListedNode], master: &ListedNode) -> impl Iterator<Item
 }
 
 fn failover(cluster: &ListedCluster, victim: &ListedNode, witness: &ListedNode) -> Vec<String> {
-    let (dead, sees) = (victim.called(), witness.called());
-    let asked = witness.address;
+    let (dead, observer) = (victim.display_name(), witness.display_name());
+    let address = witness.address;
     let mut steps = vec![
         "wait 5s".to_owned(),
         format!("kill {dead}"),
-        format!("wait until {sees} sees {dead} fail within 1m"),
+        format!("wait until {observer} sees {dead} fail within 1m"),
         "wait until cluster ok within 1m".to_owned(),
-        format!("redis-cli -h {} -p {} cluster nodes", asked.ip(), asked.port()),
+        format!("redis-cli -h {} -p {} cluster nodes", address.ip(), address.port()),
     ];
-    let mut heirs = heirs(&cluster.nodes, victim);
-    if let (Some(heir), None, Some(slots)) = (heirs.next(), heirs.next(), victim.slots())
+    let mut replicas = eligible_replicas(&cluster.nodes, victim);
+    if let (Some(replica), None, Some(slots)) = (replicas.next(), replicas.next(), victim.slots())
         && let Some((first, _)) = slots.runs().next()
     {
-        steps.push(format!("expect slot {first} owner {}", heir.called()));
+        steps.push(format!("expect slot {first} owner {}", replica.display_name()));
     }
     steps
 }
 
-fn look(nodes: &[ListedNode]) -> Vec<String> {
-    let asked = nodes.iter().find(|node| node.is_up).map(|node| node.address);
-    let asked = asked.map(|at| format!("redis-cli -h {} -p {} cluster nodes", at.ip(), at.port()));
-    std::iter::once("wait 5s".to_owned()).chain(asked).collect()
+fn inspection_steps(nodes: &[ListedNode]) -> Vec<String> {
+    let entry_node = nodes.iter().find(|node| node.is_up).map(|node| node.address);
+    let command = entry_node.map(|at| format!("redis-cli -h {} -p {} cluster nodes", at.ip(), at.port()));
+    std::iter::once("wait 5s".to_owned()).chain(command).collect()
 }

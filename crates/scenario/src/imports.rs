@@ -10,7 +10,7 @@ use crate::file::ScenarioFile;
 use crate::listing;
 use crate::located::Located;
 use crate::redis_conf;
-use crate::source::{Bytes, Source};
+use crate::source::{ByteSpan, Source};
 use crate::text;
 
 /// The maximum number of files and directories that a scenario may read. Without a limit, a few
@@ -56,9 +56,9 @@ pub(super) struct Imports<'a> {
 /// A file outside the scenario's directory.
 struct OutsideFile {
     /// The span of the file's text in the source.
-    text: Bytes,
+    text: ByteSpan,
     /// The span of the reference, inside the scenario's directory, that led to this file.
-    named_at: Bytes,
+    named_at: ByteSpan,
 }
 
 impl<'a> Imports<'a> {
@@ -71,7 +71,7 @@ impl<'a> Imports<'a> {
         &mut self,
         file: &mut ScenarioFile,
         source: &mut Source,
-        mistakes: &mut Vec<Diagnostic>,
+        errors: &mut Vec<Diagnostic>,
     ) -> Vec<String> {
         let nodes = file.cluster.as_ref().and_then(|cluster| cluster.value.nodes.as_ref());
         if let Some(nodes) = nodes {
@@ -80,8 +80,8 @@ impl<'a> Imports<'a> {
                     let table = file.cluster.as_mut().map(|cluster| &mut cluster.value);
                     table.into_iter().for_each(|table| table.nodes = Some(text.clone()));
                 }
-                Err(mistake) => {
-                    mistakes.push(mistake.about(Topic::Structure));
+                Err(error) => {
+                    errors.push(error.about(Topic::Structure));
                     // Any further error about the cluster would only be a consequence of this one.
                     file.cluster = None;
                 }
@@ -94,13 +94,13 @@ impl<'a> Imports<'a> {
             value.contains('\n') || value.contains(' ') && self.files.read(value).is_err();
         match self.text_of(conf, is_text, source) {
             Ok(text) => {
-                let mut settings = redis_conf::read(&text, source, self, mistakes);
+                let mut settings = redis_conf::read(&text, source, self, errors);
                 settings.directives.append(&mut file.config.0);
                 file.config.0 = settings.directives;
                 settings.notes
             }
-            Err(mistake) => {
-                mistakes.push(mistake);
+            Err(error) => {
+                errors.push(error);
                 Vec::new()
             }
         }
@@ -109,26 +109,26 @@ impl<'a> Imports<'a> {
     /// Returns the value itself if it is inline text, and otherwise the contents of the file that it names.
     fn text_of(
         &mut self,
-        given: &Located<String>,
+        setting: &Located<String>,
         is_text: bool,
         source: &mut Source,
     ) -> Result<Located<String>, Diagnostic> {
         if is_text {
-            let inside = source.text(&given.span).find(&given.value);
-            let span = inside.map_or(given.span.clone(), |at| {
-                let start = given.span.start + at;
-                start..start + given.value.len()
+            let inside = source.text(&setting.span).find(&setting.value);
+            let span = inside.map_or(setting.span.clone(), |at| {
+                let start = setting.span.start + at;
+                start..start + setting.value.len()
             });
-            return Ok(Located { value: given.value.clone(), span });
+            return Ok(Located { value: setting.value.clone(), span });
         }
-        self.import(&given.value, &source.inside_quotes(&given.span), source)
+        self.import(&setting.value, &source.inside_quotes(&setting.span), source)
     }
 
     /// Reads the file `name`, which is referenced at `place`, and adds it to the source.
     pub(super) fn import(
         &mut self,
         name: &str,
-        place: &Bytes,
+        place: &ByteSpan,
         source: &mut Source,
     ) -> Result<Located<String>, Diagnostic> {
         const HINT: &str = "paths must be absolute or relative to the scenario's directory";
@@ -139,9 +139,9 @@ impl<'a> Imports<'a> {
             Diagnostic::new(format!("cannot read {name}"), place.clone(), why).hint(HINT)
         })?;
         match text::decode(&bytes) {
-            (text, Some(damage)) if text.is_empty() => {
-                Err(Diagnostic::new(damage.message, place.clone(), damage.label)
-                    .maybe_hint(damage.hint))
+            (text, Some(error)) if text.is_empty() => {
+                Err(Diagnostic::new(error.message, place.clone(), error.label)
+                    .maybe_hint(error.hint))
             }
             // Tolerate invalid UTF-8, since text in a legacy encoding is expected only in comments.
             (text, _) => {
@@ -175,33 +175,33 @@ impl<'a> Imports<'a> {
     }
 
     /// Returns true if the span lies in a file outside the scenario's directory.
-    pub(super) fn is_outside(&self, span: &Bytes) -> bool {
+    pub(super) fn is_outside(&self, span: &ByteSpan) -> bool {
         self.outside_at(span).is_some()
     }
 
-    fn outside_at(&self, span: &Bytes) -> Option<&OutsideFile> {
+    fn outside_at(&self, span: &ByteSpan) -> Option<&OutsideFile> {
         self.outside.iter().find(|file| (file.text.start..=file.text.end).contains(&span.start))
     }
 
     /// Redacts files outside the scenario's directory from the source and the errors. All errors in
     /// such a file are replaced by a single error that only gives the first line number.
-    pub(super) fn withhold(&self, source: &mut Source, mistakes: &mut Vec<Diagnostic>) {
+    pub(super) fn redact(&self, source: &mut Source, errors: &mut Vec<Diagnostic>) {
         let mut replacements = Vec::new();
         for file in &self.outside {
-            let starts = mistakes.iter().map(|mistake| mistake.span.start);
+            let starts = errors.iter().map(|error| error.span.start);
             let inside = starts.filter(|at| (file.text.start..=file.text.end).contains(at));
             let Some(first) = inside.min() else { continue };
-            let place = source.place(first);
-            let message = format!("error in line {} of {}", place.line, place.name);
+            let location = source.location(first);
+            let message = format!("error in line {} of {}", location.line, location.name);
             let label = "the file is outside the scenario's directory, so its content is not shown";
             let hint = "copy the file into the scenario's directory to see the details";
             replacements.push(Diagnostic::new(message, file.named_at.clone(), label).hint(hint));
         }
-        mistakes.retain(|mistake| !self.is_outside(&mistake.span));
-        for mistake in mistakes.iter_mut() {
-            mistake.context.retain(|(span, _)| !self.is_outside(span));
+        errors.retain(|error| !self.is_outside(&error.span));
+        for error in errors.iter_mut() {
+            error.context.retain(|(span, _)| !self.is_outside(span));
         }
-        mistakes.extend(replacements);
+        errors.extend(replacements);
         self.outside.iter().for_each(|file| source.blank(file.text.start));
     }
 }

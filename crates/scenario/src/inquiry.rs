@@ -9,7 +9,7 @@ use crate::diagnostic::Diagnostic;
 use crate::step::not_modelled;
 use crate::suggest;
 use crate::units;
-use crate::words::{Counted, Cursor, Word, bad_value, expand, unknown};
+use crate::words::{ArgTemplate, Cursor, Word, bad_value, expand, unknown};
 use sim_engine::network::NodeNo;
 use sim_node::clients::command;
 use sim_store::resp::args;
@@ -18,31 +18,31 @@ use sim_store::time::Span;
 /// The maximum repeat count. A larger one is probably a typo.
 const TIMES_MAX: u64 = 1_000_000;
 
-const WHOM: &str = "`on NODE` or `via NODE`";
-const WAYS: [(&str, ()); 2] = [("on", ()), ("via", ())];
+const EXPECTED_TARGET: &str = "`on NODE` or `via NODE`";
+const TARGET_KEYWORDS: [(&str, ()); 2] = [("on", ()), ("via", ())];
 
 /// A client command and an assertion on its reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Inquiry {
+pub struct ClientQuery {
     pub negated: bool,
     /// The number of times to send the command.
     pub times: u64,
     /// Whether the step has an explicit `N times`. If so, `{n}` in the command and in the assertion
     /// counts from 0.
     pub counts: bool,
-    pub asked: Asked,
-    pub command: Vec<Counted>,
+    pub asked: QueryTarget,
+    pub command: Vec<ArgTemplate>,
     /// The INFO field to check, for the form `NODE info FIELD`.
     pub field: Option<String>,
-    pub test: Test,
+    pub test: ReplyCheck,
 }
 
-impl Inquiry {
+impl ClientQuery {
     /// Creates a query that is sent once and accepts any reply except an error.
     #[must_use]
-    pub fn new(asked: Asked, command: Vec<String>) -> Inquiry {
-        let (command, test) = (command.into_iter().map(Counted::plain).collect(), Test::Answered);
-        Inquiry { negated: false, times: 1, counts: false, asked, command, field: None, test }
+    pub fn new(target: QueryTarget, command: Vec<String>) -> ClientQuery {
+        let (command, test) = (command.into_iter().map(ArgTemplate::plain).collect(), ReplyCheck::Answered);
+        ClientQuery { negated: false, times: 1, counts: false, asked: target, command, field: None, test }
     }
 
     /// Returns the command's arguments for repetition `n`, counted from 0.
@@ -52,18 +52,18 @@ impl Inquiry {
 
     /// Returns true if the command has no side effects.
     #[must_use]
-    pub fn only_asks(&self) -> bool {
-        command::only_asks(&args(self.command_at(0)))
+    pub fn is_read_only(&self) -> bool {
+        command::is_query(&args(self.command_at(0)))
     }
 
-    fn counted(&self, word: &Word) -> Counted {
-        if self.counts { Counted::new(word) } else { Counted::plain(word.text.clone()) }
+    fn counted(&self, word: &Word) -> ArgTemplate {
+        if self.counts { ArgTemplate::new(word) } else { ArgTemplate::plain(word.text.clone()) }
     }
 }
 
 /// The nodes that a command is sent to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Asked {
+pub enum QueryTarget {
     Nodes(Vec<NodeNo>),
     /// All running nodes.
     Running,
@@ -73,17 +73,17 @@ pub enum Asked {
 
 /// An assertion on a reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Test {
+pub enum ReplyCheck {
     /// Any reply except an error.
     Answered,
-    Equal(Counted),
+    Equal(ArgTemplate),
     /// The reply is an integer that satisfies this comparison.
     Number(Comparison, i64),
-    Contains(Counted),
+    Contains(ArgTemplate),
     /// The number of occurrences of the text in the reply satisfies this comparison.
-    ContainsTimes(Counted, Comparison, u64),
+    ContainsTimes(ArgTemplate, Comparison, u64),
     /// The reply matches this glob pattern.
-    Matches(Counted),
+    Matches(ArgTemplate),
     /// All nodes return the same reply.
     Same,
     /// Every node returns a different reply.
@@ -102,32 +102,32 @@ pub fn begins(cursor: &Cursor<'_>) -> bool {
     let is_node = |word: &&Word| {
         matches!(word.text.as_str(), "all" | "and" | ",") || cursor.begins_with_node(word)
     };
-    let behind_nodes = words.iter().take_while(is_node).count();
+    let after_nodes = words.iter().take_while(is_node).count();
     let is = |at: usize, text: &str| word(at) == text && !words[at].quoted;
     matches!(word(0), "on" | "via")
         || is(1, "times")
-        || (behind_nodes > 0 && is(behind_nodes, "info"))
+        || (after_nodes > 0 && is(after_nodes, "info"))
 }
 
 /// Parses a query that extends to the end of the line.
 ///
 /// # Errors
 /// Fails if the query is missing or invalid.
-pub fn parse(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
+pub fn parse(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
     let negated = cursor.take_if("not").is_some();
-    let inquiry = opening(cursor)?;
+    let inquiry = parse_target(cursor)?;
     let (command, test) = with_test(cursor, cursor.ahead(), &inquiry)?;
     cursor.rest_words();
-    finish(cursor, Inquiry { negated, test, ..inquiry }, command)
+    finish(cursor, ClientQuery { negated, test, ..inquiry }, command)
 }
 
 /// Parses a query with an optional timeout, such as `within 5s`.
 ///
 /// # Errors
 /// Fails if the query or the timeout is invalid.
-pub fn parse_with_limit(cursor: &mut Cursor<'_>) -> Result<(Inquiry, Option<Span>), Diagnostic> {
+pub fn parse_with_limit(cursor: &mut Cursor<'_>) -> Result<(ClientQuery, Option<Span>), Diagnostic> {
     let negated = cursor.take_if("not").is_some();
-    let inquiry = opening(cursor)?;
+    let inquiry = parse_target(cursor)?;
     let words = cursor.rest_words();
     let (words, limit) = match words {
         [before @ .., within, span] if within.text == "within" && !within.quoted => {
@@ -138,22 +138,22 @@ pub fn parse_with_limit(cursor: &mut Cursor<'_>) -> Result<(Inquiry, Option<Span
         _ => (words, None),
     };
     let (command, test) = with_test(cursor, words, &inquiry)?;
-    Ok((finish(cursor, Inquiry { negated, test, ..inquiry }, command)?, limit))
+    Ok((finish(cursor, ClientQuery { negated, test, ..inquiry }, command)?, limit))
 }
 
 /// Parses a command without an assertion, up to the end of the line.
 ///
 /// # Errors
 /// Fails if the command is missing or invalid.
-pub fn parse_untested(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
+pub fn parse_untested(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
     let words = cursor.ahead();
     let repeated = words.get(1).is_some_and(|word| word.text == "times");
     if let Some(word) = words.get(if repeated { 2 } else { 0 })
         && !matches!(word.text.as_str(), "on" | "via")
     {
-        return Err(unknown(word, WHOM, &WAYS));
+        return Err(unknown(word, EXPECTED_TARGET, &TARGET_KEYWORDS));
     }
-    let inquiry = opening(cursor)?;
+    let inquiry = parse_target(cursor)?;
     let command = cursor.rest_words();
     refuse_listening(command)?;
     finish(cursor, inquiry, command)
@@ -166,8 +166,8 @@ const SUBSCRIBING: [&str; 2] = ["subscribe", "psubscribe"];
 ///
 /// # Errors
 /// Fails if the command is missing or is not a subscription.
-pub fn parse_listening(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
-    let inquiry = opening(cursor)?;
+pub fn parse_listening(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
+    let inquiry = parse_target(cursor)?;
     let words = cursor.rest_words();
     match words.first().filter(|word| !subscribes(word)) {
         None => finish(cursor, inquiry, words),
@@ -188,116 +188,116 @@ fn refuse_listening(words: &[Word]) -> Result<(), Diagnostic> {
     let listens = |word: &&Word| subscribes(word) || word.text.eq_ignore_ascii_case("monitor");
     let Some(word) = words.first().filter(listens) else { return Ok(()) };
     let message = format!("`{}` needs a connection that stays open", word.text);
-    let mistake = Diagnostic::new(message, word.span.clone(), "this step disconnects after the first reply");
-    Err(mistake.hint("use a `listen` step, such as `listen on 7000 subscribe news`"))
+    let error = Diagnostic::new(message, word.span.clone(), "this step disconnects after the first reply");
+    Err(error.hint("use a `listen` step, such as `listen on 7000 subscribe news`"))
 }
 
 /// Parses the start of a query: `[N times] on NODE…`, `[N times] via NODE` or `NODE… info FIELD`.
-fn opening(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
+fn parse_target(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
     let mut times = 1;
     let counts = cursor.ahead().get(1).is_some_and(|word| word.text == "times");
     if counts {
         times = cursor.value("a repeat count", |text| units::count(text, 1, TIMES_MAX))?;
         cursor.keyword("times")?;
     }
-    let begin = |asked| Inquiry { times, counts, ..Inquiry::new(asked, Vec::new()) };
+    let begin = |target| ClientQuery { times, counts, ..ClientQuery::new(target, Vec::new()) };
     if cursor.take_if("via").is_some() {
-        return Ok(begin(Asked::Cluster(cursor.node()?)));
+        return Ok(begin(QueryTarget::Cluster(cursor.node()?)));
     }
     if cursor.take_if("on").is_some() {
         return Ok(begin(nodes(cursor)?));
     }
     if !cursor.peek().is_some_and(|word| word.text == "all" || cursor.begins_with_node(word)) {
-        return Err(unknown(cursor.take(WHOM)?, WHOM, &WAYS));
+        return Err(unknown(cursor.take(EXPECTED_TARGET)?, EXPECTED_TARGET, &TARGET_KEYWORDS));
     }
-    let asked = nodes(cursor)?;
+    let target = nodes(cursor)?;
     cursor.keyword("info")?;
     let field = cursor.take("an INFO field, such as `role`")?.text.clone();
-    Ok(Inquiry { field: Some(field), ..begin(asked) })
+    Ok(ClientQuery { field: Some(field), ..begin(target) })
 }
 
 /// Parses `all` or a list of nodes.
-fn nodes(cursor: &mut Cursor<'_>) -> Result<Asked, Diagnostic> {
+fn nodes(cursor: &mut Cursor<'_>) -> Result<QueryTarget, Diagnostic> {
     if cursor.take_if("all").is_some() {
-        return Ok(Asked::Running);
+        return Ok(QueryTarget::Running);
     }
-    cursor.node_list().map(Asked::Nodes)
+    cursor.node_list().map(QueryTarget::Nodes)
 }
 
 /// Splits `words` into the command and the assertion that follows it.
 fn with_test<'a>(
     cursor: &Cursor<'_>,
     words: &'a [Word],
-    inquiry: &Inquiry,
-) -> Result<(&'a [Word], Test), Diagnostic> {
+    inquiry: &ClientQuery,
+) -> Result<(&'a [Word], ReplyCheck), Diagnostic> {
     match words {
         [command @ .., last]
             if !last.quoted && matches!(last.text.as_str(), "same" | "different") =>
         {
             let alone = match &inquiry.asked {
-                Asked::Nodes(nodes) => nodes.len() < 2,
-                Asked::Running => false,
-                Asked::Cluster(_) => true,
+                QueryTarget::Nodes(nodes) => nodes.len() < 2,
+                QueryTarget::Running => false,
+                QueryTarget::Cluster(_) => true,
             };
             if alone {
                 let message = "there is only one reply to compare";
-                let mistake =
+                let error =
                     Diagnostic::new(message, last.span.clone(), "expected at least two nodes");
-                return Err(mistake.hint("list several nodes, as in `on 7000 7005 debug digest same`"));
+                return Err(error.hint("list several nodes, as in `on 7000 7005 debug digest same`"));
             }
             let same = last.text == "same";
-            Ok((command, if same { Test::Same } else { Test::Different }))
+            Ok((command, if same { ReplyCheck::Same } else { ReplyCheck::Different }))
         }
         [command @ .., contains, part, comparison, number, times]
             if contains.text == "contains" && !contains.quoted && times.text == "times" =>
         {
-            Ok((command, so_often(inquiry.counted(part), comparison, number)?))
+            Ok((command, occurrence_check(inquiry.counted(part), comparison, number)?))
         }
         [command @ .., operator, value] if !operator.quoted => {
             match test(operator, value, inquiry)? {
                 Some(test) => Ok((command, test)),
-                None => Err(untested(cursor)),
+                None => Err(missing_assertion(cursor)),
             }
         }
-        _ => Err(untested(cursor)),
+        _ => Err(missing_assertion(cursor)),
     }
 }
 
 /// Parses the comparison and the count in `contains TEXT >= 2 times`.
-fn so_often(part: Counted, comparison: &Word, number: &Word) -> Result<Test, Diagnostic> {
+fn occurrence_check(part: ArgTemplate, comparison: &Word, number: &Word) -> Result<ReplyCheck, Diagnostic> {
     let Some((_, how)) = COMPARISONS.iter().find(|(sign, _)| *sign == comparison.text) else {
         return Err(unknown(comparison, "a comparison", &COMPARISONS));
     };
     let number = units::count(&number.text, 0, u64::MAX)
         .map_err(|error| bad_value("a number of occurrences", &number.text, number.span.clone(), error))?;
-    Ok(Test::ContainsTimes(part, *how, number))
+    Ok(ReplyCheck::ContainsTimes(part, *how, number))
 }
 
-fn test(operator: &Word, value: &Word, inquiry: &Inquiry) -> Result<Option<Test>, Diagnostic> {
+fn test(operator: &Word, value: &Word, inquiry: &ClientQuery) -> Result<Option<ReplyCheck>, Diagnostic> {
     let text = || inquiry.counted(value);
-    let plain = |text: &str| Counted::plain(text.to_owned());
+    let plain = |text: &str| ArgTemplate::plain(text.to_owned());
     let is_role = inquiry.field.as_deref() == Some("role");
     Ok(match operator.text.as_str() {
         // INFO reports the roles as `master` and `slave`, even in Valkey.
-        "=" if is_role && value.text == "replica" => Some(Test::Equal(plain("slave"))),
-        "=" if is_role && value.text == "primary" => Some(Test::Equal(plain("master"))),
-        "=" => Some(Test::Equal(text())),
-        "contains" => Some(Test::Contains(text())),
-        "matches" => Some(Test::Matches(text())),
+        "=" if is_role && value.text == "replica" => Some(ReplyCheck::Equal(plain("slave"))),
+        "=" if is_role && value.text == "primary" => Some(ReplyCheck::Equal(plain("master"))),
+        "=" => Some(ReplyCheck::Equal(text())),
+        "contains" => Some(ReplyCheck::Contains(text())),
+        "matches" => Some(ReplyCheck::Matches(text())),
         other => match COMPARISONS.iter().find(|(name, _)| *name == other) {
             Some((_, comparison)) => {
                 let number = value.text.parse().map_err(|_| {
                     let message = format!("expected a number, found `{}`", value.text);
                     Diagnostic::new(message, value.span.clone(), "not an integer")
                 })?;
-                Some(Test::Number(*comparison, number))
+                Some(ReplyCheck::Number(*comparison, number))
             }
             None => None,
         },
     })
 }
 
-fn untested(cursor: &Cursor<'_>) -> Diagnostic {
+fn missing_assertion(cursor: &Cursor<'_>) -> Diagnostic {
     cursor
         .missing("an assertion on the reply")
         .hint("add one of `= VALUE`, `< NUMBER` (or `<=`, `>`, `>=`), `contains TEXT`, `contains \
@@ -305,12 +305,12 @@ fn untested(cursor: &Cursor<'_>) -> Diagnostic {
 }
 
 /// Validates the command in `words` and stores it in the query.
-fn finish(cursor: &Cursor<'_>, inquiry: Inquiry, words: &[Word]) -> Result<Inquiry, Diagnostic> {
+fn finish(cursor: &Cursor<'_>, inquiry: ClientQuery, words: &[Word]) -> Result<ClientQuery, Diagnostic> {
     if inquiry.field.is_some() {
         return match words.first() {
             None => {
-                let command = ["info", "everything"].map(|word| Counted::plain(word.to_owned()));
-                Ok(Inquiry { command: command.into(), ..inquiry })
+                let command = ["info", "everything"].map(|word| ArgTemplate::plain(word.to_owned()));
+                Ok(ClientQuery { command: command.into(), ..inquiry })
             }
             Some(word) => {
                 let message = format!("unexpected `{}`", word.text);
@@ -333,5 +333,5 @@ fn finish(cursor: &Cursor<'_>, inquiry: Inquiry, words: &[Word]) -> Result<Inqui
         return Err(not_modelled(&first.text, first.span.clone()));
     }
     let command = expand(words)?.iter().map(|word| inquiry.counted(word)).collect();
-    Ok(Inquiry { command, ..inquiry })
+    Ok(ClientQuery { command, ..inquiry })
 }

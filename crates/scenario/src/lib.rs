@@ -11,6 +11,7 @@
 
 mod aliases;
 mod characters;
+mod compat;
 pub mod condition;
 pub mod diagnostic;
 pub mod draft;
@@ -87,8 +88,8 @@ pub fn load_from(
     overrides: &[String],
     files: &dyn FileSource,
 ) -> Result<Plan, Box<Rejected>> {
-    let (file, source, mistakes) = read(name, bytes, overrides)?;
-    finish(file, source, mistakes, files)
+    let (file, source, errors) = read(name, bytes, overrides)?;
+    finish(file, source, errors, files)
 }
 
 /// Loads generated tables without their steps, for a [`ScriptBuilder`](plan::ScriptBuilder) to continue.
@@ -112,32 +113,32 @@ pub fn load_with_cluster(
     cluster: &ListedCluster,
     files: &dyn FileSource,
 ) -> Result<Plan, Box<Rejected>> {
-    let (mut file, mut source, mistakes) = read(name, bytes, overrides)?;
+    let (mut file, mut source, errors) = read(name, bytes, overrides)?;
     let listing = cluster.to_string();
     let start = source.add("the listing", listing.clone());
     let table = file.cluster.get_or_insert_default();
     table.value.nodes = Some(Located { span: start..start + listing.len(), value: listing });
     file.script = Located::new(file.script.value);
-    finish(file, source, mistakes, files)
+    finish(file, source, errors, files)
 }
 
 fn finish(
     mut file: ScenarioFile,
     mut source: Source,
-    mut mistakes: Vec<Diagnostic>,
+    mut errors: Vec<Diagnostic>,
     files: &dyn FileSource,
 ) -> Result<Plan, Box<Rejected>> {
     let mut imports = Imports::new(files);
-    let notes = imports.resolve(&mut file, &mut source, &mut mistakes);
-    match plan::build(file, source, mistakes) {
+    let notes = imports.resolve(&mut file, &mut source, &mut errors);
+    match plan::build(file, source, errors) {
         Ok(mut plan) => {
             plan.notes.splice(0..0, notes);
-            imports.withhold(&mut plan.source, &mut Vec::new());
+            imports.redact(&mut plan.source, &mut Vec::new());
             Ok(plan)
         }
-        Err((mut source, mut mistakes)) => {
-            imports.withhold(&mut source, &mut mistakes);
-            reject(source, mistakes)
+        Err((mut source, mut errors)) => {
+            imports.redact(&mut source, &mut errors);
+            reject(source, errors)
         }
     }
 }
@@ -153,17 +154,17 @@ pub fn parse(
     overrides: &[String],
 ) -> Result<ScenarioFile, Box<Rejected>> {
     match read(name, bytes, overrides)? {
-        (mut file, source, mistakes) if mistakes.is_empty() => {
+        (mut file, source, errors) if errors.is_empty() => {
             plan::unformed::make_explicit(&mut file, source);
             Ok(file)
         }
-        (_, source, mistakes) => reject(source, mistakes),
+        (_, source, errors) => reject(source, errors),
     }
 }
 
 /// Builds a [`Rejected`] error, sorting the diagnostics and removing redundant ones.
 pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<Rejected>> {
-    let named = diagnostics.into_iter().map(|mistake| mistake.name_odd_characters(&source));
+    let named = diagnostics.into_iter().map(|error| error.explain_lookalikes(&source));
     let mut diagnostics: Vec<Diagnostic> = named.collect();
     diagnostics.sort_by_key(|diagnostic| diagnostic.span.start);
     // An invalid value that several nodes share is reported once per node, so remove the
@@ -171,7 +172,7 @@ pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<
     diagnostics.dedup();
     // The parser guesses the value after a syntax error, so other errors about that value are noise.
     let line =
-        |it: &Diagnostic| (source.piece(it.span.start).start, source.place(it.span.start).line);
+        |it: &Diagnostic| (source.piece(it.span.start).start, source.location(it.span.start).line);
     let broken: Vec<_> =
         diagnostics.iter().filter(|it| it.topic == Topic::Syntax).map(line).collect();
     if !broken.is_empty() {
@@ -186,7 +187,7 @@ fn read(
     bytes: &[u8],
     overrides: &[String],
 ) -> Result<(ScenarioFile, Source, Vec<Diagnostic>), Box<Rejected>> {
-    let form = FileKind { schema: &schema::SCHEMA, called: "the scenario", if_empty: Some(empty) };
+    let form = FileKind { schema: &schema::SCHEMA, description: "the scenario", if_empty: Some(empty) };
     normalised_tables(name, bytes, overrides, &form, aliases::normalise)
 }
 
@@ -195,7 +196,7 @@ pub struct FileKind<'a> {
     /// The JSON Schema that the file is checked against.
     pub schema: &'a Value,
     /// The name of the format in diagnostics, such as "the scenario".
-    pub called: &'static str,
+    pub description: &'static str,
     /// Builds the error for an empty file. `None` if an empty file is valid.
     pub if_empty: Option<fn() -> Diagnostic>,
 }
@@ -205,9 +206,9 @@ pub fn tables<T: DeserializeOwned>(
     name: &str,
     bytes: &[u8],
     overrides: &[String],
-    form: &FileKind<'_>,
+    kind: &FileKind<'_>,
 ) -> Result<(T, Source, Vec<Diagnostic>), Box<Rejected>> {
-    normalised_tables(name, bytes, overrides, form, |_, _| Vec::new())
+    normalised_tables(name, bytes, overrides, kind, |_, _| Vec::new())
 }
 
 /// Reads the tables of a file, and lets `normalise` rewrite them before the schema check.
@@ -215,44 +216,44 @@ fn normalised_tables<T: DeserializeOwned>(
     name: &str,
     bytes: &[u8],
     overrides: &[String],
-    form: &FileKind<'_>,
+    kind: &FileKind<'_>,
     normalise: fn(&mut TreeTable<'_>, usize) -> Vec<Diagnostic>,
 ) -> Result<(T, Source, Vec<Diagnostic>), Box<Rejected>> {
-    let (text, damage) = text::decode(bytes);
+    let (text, encoding_error) = text::decode(bytes);
     let mut source = Source::new(name, text);
     let is_empty = source.file().text.trim().is_empty();
-    let empty = form.if_empty.filter(|_| is_empty).map(|mistake| mistake());
-    if let Some(mistake) = damage.or(empty) {
-        return reject(source, vec![mistake]);
+    let empty = kind.if_empty.filter(|_| is_empty).map(|diagnostic| diagnostic());
+    if let Some(diagnostic) = encoding_error.or(empty) {
+        return reject(source, vec![diagnostic]);
     }
-    let mut mistakes = Vec::new();
-    let mut pairs: Vec<tree::Pair> = Vec::new();
+    let mut errors = Vec::new();
+    let mut pairs: Vec<tree::KeyOverride> = Vec::new();
     for pair in overrides {
-        pairs.extend(tree::read_pair(&mut source, pair).map_err(|error| mistakes.push(error)).ok());
+        pairs.extend(tree::parse_override(&mut source, pair).map_err(|error| errors.push(error)).ok());
     }
     let text = source.file().toml.clone();
     let (mut table, syntax_errors) = tree::parse(&text);
     if !syntax_errors.iter().all(|error| tree::is_recoverable(&text, error)) {
-        return reject(source, mistakes.into_iter().chain(syntax_errors).collect());
+        return reject(source, errors.into_iter().chain(syntax_errors).collect());
     }
     for pair in &pairs {
-        mistakes.extend(tree::put_over(&mut table, pair).err());
+        errors.extend(tree::apply_override(&mut table, pair).err());
     }
     // A failed override may leave any key missing or wrong, so treat these errors as structural.
-    let mut mistakes: Vec<Diagnostic> =
-        mistakes.into_iter().map(|it| it.about(Topic::Structure)).collect();
+    let mut errors: Vec<Diagnostic> =
+        errors.into_iter().map(|it| it.about(Topic::Structure)).collect();
     let end = text.trim_end().len();
-    mistakes.extend(normalise(&mut table, text.len()));
-    mistakes.extend(shape::check(&mut table, form.schema, end..end, form.called));
-    mistakes.extend(syntax_errors);
-    if form.schema["properties"].get("script").is_some() {
+    errors.extend(normalise(&mut table, text.len()));
+    errors.extend(shape::check(&mut table, kind.schema, end..end, kind.description));
+    errors.extend(syntax_errors);
+    if kind.schema["properties"].get("script").is_some() {
         tree::ensure_script(&mut table);
     }
     tree::dates_to_strings(&mut table);
     match deserialize(table) {
-        Ok(file) => Ok((file, source, mistakes)),
-        Err(mistake) if mistakes.is_empty() => reject(source, vec![mistake]),
-        Err(_) => reject(source, mistakes),
+        Ok(file) => Ok((file, source, errors)),
+        Err(error) if errors.is_empty() => reject(source, vec![error]),
+        Err(_) => reject(source, errors),
     }
 }
 
@@ -311,7 +312,7 @@ mod tests {
     ];
 
     /// Loads `bytes` as a scenario and renders any errors.
-    fn exercise(bytes: &[u8]) {
+    fn load_and_render(bytes: &[u8]) {
         if let Err(rejected) = load("a.toml", bytes, &[]) {
             assert!(!rejected.diagnostics.is_empty());
             assert!(rejected.render().contains("error"));
@@ -328,16 +329,16 @@ mod tests {
     fn deep_nesting_never_panics() {
         for (open, close) in [("[", "]"), ("{a=", "}"), ("a.", "")] {
             let text = format!("a={}1{}", open.repeat(100_000), close.repeat(100_000));
-            exercise(text.as_bytes());
+            load_and_render(text.as_bytes());
         }
-        exercise(format!("{}a=1", "a.".repeat(100_000)).as_bytes());
-        exercise(format!("[{}a]", "a.".repeat(100_000)).as_bytes());
+        load_and_render(format!("{}a=1", "a.".repeat(100_000)).as_bytes());
+        load_and_render(format!("[{}a]", "a.".repeat(100_000)).as_bytes());
     }
 
     proptest! {
         #[test]
         fn reading_arbitrary_bytes_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-            exercise(&bytes);
+            load_and_render(&bytes);
         }
 
         #[test]
@@ -350,7 +351,7 @@ mod tests {
                 let end = (at + cut).min(bytes.len());
                 bytes.splice(at..end, TOKENS[token].bytes());
             }
-            exercise(&bytes);
+            load_and_render(&bytes);
         }
 
         #[test]
@@ -362,7 +363,7 @@ mod tests {
             )
         ) {
             let step = toml::Value::String(words.join(" "));
-            exercise(format!("[cluster]\nmasters=3\n[script]\nsteps=[{step}]\n").as_bytes());
+            load_and_render(format!("[cluster]\nmasters=3\n[script]\nsteps=[{step}]\n").as_bytes());
         }
 
         #[test]

@@ -5,14 +5,14 @@ use std::borrow::Cow;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::source::Bytes;
+use crate::source::ByteSpan;
 
 /// A value and its span in the source. It serialises as the plain value.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(from = "toml::Spanned<T>", bound = "T: Deserialize<'de>")]
 pub struct Located<T> {
     pub value: T,
-    pub span: Bytes,
+    pub span: ByteSpan,
 }
 
 impl<T> Located<T> {

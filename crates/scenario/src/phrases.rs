@@ -317,7 +317,7 @@ mod tests {
     /// Guards against typos in the tables: an unknown token only panics when a line reaches it, and
     /// an unknown capture is silently dropped.
     #[test]
-    fn every_token_is_known_and_every_reference_is_captured() {
+    fn patterns_use_known_tokens_and_captures() {
         let synonyms = steps::SYNONYMS.iter().chain(conditions::SYNONYMS).copied();
         let advice = steps::ADVICE.iter().chain(conditions::ADVICE);
         let advice =

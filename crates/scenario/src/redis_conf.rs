@@ -13,8 +13,8 @@ use crate::diagnostic::Diagnostic;
 use crate::file::Directive;
 use crate::imports::Imports;
 use crate::located::Located;
-use crate::redis_conf::others::{OF_ONE_NODE, OF_SECRETS};
-use crate::source::{Bytes, Source};
+use crate::redis_conf::others::{NODE_SPECIFIC, CREDENTIALS};
+use crate::source::{ByteSpan, Source};
 use sim_engine::codec::split_args;
 use sim_node::config::{self, Config, ConfigError};
 
@@ -34,12 +34,12 @@ pub(super) fn read(
     text: &Located<String>,
     source: &mut Source,
     imports: &mut Imports<'_>,
-    mistakes: &mut Vec<Diagnostic>,
+    errors: &mut Vec<Diagnostic>,
 ) -> ConfSettings {
     let mut reader = ConfReader {
         source,
         imports,
-        mistakes,
+        errors,
         directives: Vec::new(),
         save: None,
         not_modelled: Vec::new(),
@@ -59,7 +59,7 @@ pub(super) fn read(
 struct ConfReader<'a, 'f> {
     source: &'a mut Source,
     imports: &'a mut Imports<'f>,
-    mistakes: &'a mut Vec<Diagnostic>,
+    errors: &'a mut Vec<Diagnostic>,
     directives: Vec<Directive>,
     /// The index of the directive that combines all `save` lines.
     save: Option<usize>,
@@ -89,11 +89,11 @@ impl ConfReader<'_, '_> {
     }
 
     /// Parses one line. `has_saved` tracks whether the current file has already had a `save` line.
-    fn line(&mut self, line: &str, span: Bytes, has_saved: &mut bool) {
+    fn line(&mut self, line: &str, span: ByteSpan, has_saved: &mut bool) {
         let Some(words) = split_args(line.as_bytes()) else {
-            let mistake =
+            let diagnostic =
                 Diagnostic::new("unbalanced quotes in redis.conf", span, "in this directive");
-            return self.mistakes.push(mistake);
+            return self.errors.push(diagnostic);
         };
         let mut words = words.iter().map(|word| String::from_utf8_lossy(word).into_owned());
         let Some(name) = words.next().map(|name| name.to_lowercase()) else { return };
@@ -105,7 +105,7 @@ impl ConfReader<'_, '_> {
         let name = Located { value: name, span: span.start..name_end };
         let value_start = (name_end + 1).min(span.end);
         let directive = Directive { name, value: Located { value, span: value_start..span.end } };
-        if OF_ONE_NODE.contains(&directive.name.value.as_str()) {
+        if NODE_SPECIFIC.contains(&directive.name.value.as_str()) {
             return;
         }
         let error = Config::default().set(&directive.name.value, &directive.value.value).err();
@@ -114,10 +114,10 @@ impl ConfReader<'_, '_> {
                 self.save(directive, !*has_saved);
                 *has_saved = true;
             }
-            None if !OF_SECRETS.contains(&directive.name.value.as_str()) => {
+            None if !CREDENTIALS.contains(&directive.name.value.as_str()) => {
                 self.directives.push(directive);
             }
-            None => self.pass_over(&directive.name.value, &directive.name.span),
+            None => self.ignore(&directive.name.value, &directive.name.span),
             Some(error) => self.refused(directive, &error),
         }
     }
@@ -125,11 +125,11 @@ impl ConfReader<'_, '_> {
     /// Merges a `save` line into the combined directive. Save points accumulate, but an empty value
     /// or the first `save` line of a file resets them.
     fn save(&mut self, line: Directive, is_first: bool) {
-        let Some(place) = self.save else {
+        let Some(index) = self.save else {
             self.save = Some(self.directives.len());
             return self.directives.push(line);
         };
-        let points = &mut self.directives[place].value.value;
+        let points = &mut self.directives[index].value.value;
         if is_first || line.value.value.is_empty() {
             points.clear();
         }
@@ -144,31 +144,31 @@ impl ConfReader<'_, '_> {
         let (name, value) = (&directive.name, &directive.value.value);
         match error {
             ConfigError::Unknown(_) if !others::is_name(&name.value) => {
-                let mistake = Diagnostic::new(
+                let diagnostic = Diagnostic::new(
                     "invalid line in redis.conf",
                     name.span.clone(),
                     "expected the name of a directive",
                 );
-                self.mistakes.push(mistake);
+                self.errors.push(diagnostic);
             }
-            ConfigError::Unknown(_) => match others::slip_of(&name.value) {
+            ConfigError::Unknown(_) => match others::typo_of(&name.value) {
                 Some(near) => {
                     let message = format!("unknown directive `{}`", name.value);
-                    let mistake = Diagnostic::new(message, name.span.clone(), "not a redis.conf directive");
-                    self.mistakes.push(mistake.hint(format!("did you mean `{near}`?")));
+                    let diagnostic = Diagnostic::new(message, name.span.clone(), "not a redis.conf directive");
+                    self.errors.push(diagnostic.hint(format!("did you mean `{near}`?")));
                 }
-                None => self.pass_over(&directive.name.value, &directive.name.span),
+                None => self.ignore(&directive.name.value, &directive.name.span),
             },
             ConfigError::NotModelled(_) => {
-                self.pass_over(&directive.name.value, &directive.name.span)
+                self.ignore(&directive.name.value, &directive.name.span)
             }
-            _ if OF_SECRETS.contains(&name.value.as_str()) => {
-                self.pass_over(&directive.name.value, &directive.name.span)
+            _ if CREDENTIALS.contains(&name.value.as_str()) => {
+                self.ignore(&directive.name.value, &directive.name.span)
             }
             ConfigError::Value { .. } => {
                 let known = config::find(&name.value);
                 match known.is_some_and(|known| others::is_of_later_version(known, value)) {
-                    true => self.pass_over(&format!("{} {value}", name.value), &name.span),
+                    true => self.ignore(&format!("{} {value}", name.value), &name.span),
                     // Keep the directive, so that the error is reported when the nodes are built.
                     false => self.directives.push(directive),
                 }
@@ -177,7 +177,7 @@ impl ConfReader<'_, '_> {
     }
 
     /// Records an ignored directive, skipping duplicates.
-    fn pass_over(&mut self, directive: &str, span: &Bytes) {
+    fn ignore(&mut self, directive: &str, span: &ByteSpan) {
         // Any word could be a module's directive, so naming it could leak the contents of an
         // arbitrary file.
         let entry = match self.imports.is_outside(span) {
@@ -195,45 +195,45 @@ impl ConfReader<'_, '_> {
         self.has_cycle || self.imports.is_exhausted()
     }
 
-    fn include(&mut self, file: &str, place: &Bytes) {
+    fn include(&mut self, file: &str, span: &ByteSpan) {
         if self.stops_including() {
             return;
         }
         if !include::is_pattern(file) {
-            return self.include_one(file, place);
+            return self.include_one(file, span);
         }
         match include::matching(file, &mut |directory| self.imports.read(directory)) {
-            Ok(found) if found.is_empty() && self.imports.is_outside(place) => {
-                self.pass_over(file, place);
+            Ok(found) if found.is_empty() && self.imports.is_outside(span) => {
+                self.ignore(file, span);
             }
             Ok(found) if found.is_empty() => {
                 self.notes.push(format!("redis.conf: no files match {file}"));
             }
-            Ok(found) => found.iter().for_each(|file| self.include_one(file, place)),
+            Ok(found) => found.iter().for_each(|file| self.include_one(file, span)),
             Err(why) => {
                 let message = format!("cannot expand the pattern {file}");
-                self.mistakes.push(Diagnostic::new(message, place.clone(), why));
+                self.errors.push(Diagnostic::new(message, span.clone(), why));
             }
         }
     }
 
-    fn include_one(&mut self, file: &str, place: &Bytes) {
+    fn include_one(&mut self, file: &str, span: &ByteSpan) {
         if self.stops_including() {
             return;
         }
         if self.depth == DEPTH_MAX {
             self.has_cycle = true;
             let label = format!("nested {DEPTH_MAX} levels deep");
-            let mistake = Diagnostic::new("recursive `include`", place.clone(), label);
-            return self.mistakes.push(mistake);
+            let error = Diagnostic::new("recursive `include`", span.clone(), label);
+            return self.errors.push(error);
         }
-        match self.imports.import(file, place, self.source) {
+        match self.imports.import(file, span, self.source) {
             Ok(text) => {
                 self.depth += 1;
                 self.read(&text);
                 self.depth -= 1;
             }
-            Err(mistake) => self.mistakes.push(mistake),
+            Err(error) => self.errors.push(error),
         }
     }
 }

@@ -4,7 +4,7 @@
 use toml::de::DeValue;
 
 use crate::diagnostic::{Diagnostic, Rejected};
-use crate::source::{Bytes, Source};
+use crate::source::{ByteSpan, Source};
 use crate::text;
 use crate::tree::{self, TreeTable, TreeValue};
 
@@ -22,7 +22,7 @@ struct TomlItem {
     /// The key path, with a dot after each part.
     path: String,
     is_key: bool,
-    span: Bytes,
+    span: ByteSpan,
 }
 
 /// Remaps the diagnostics to the original file, its overrides and imports, or a command-line
@@ -37,15 +37,15 @@ pub fn relocate(
     let mut source = Source::new(name, text::decode(bytes).0);
     // These overrides have already been parsed to generate the text, so errors cannot occur.
     let pairs: Vec<_> =
-        overrides.iter().flat_map(|pair| tree::read_pair(&mut source, pair)).collect();
+        overrides.iter().flat_map(|pair| tree::parse_override(&mut source, pair)).collect();
     let toml = source.file().toml.clone();
     let mut table = tree::parse(&toml).0;
     for pair in &pairs {
-        let _ = tree::put_over(&mut table, pair);
+        let _ = tree::apply_override(&mut table, pair);
     }
     let originals = items(&table);
     let copies = items(&tree::parse(&generated.source.file().toml).0);
-    let mut locate = |span: &Bytes| {
+    let mut locate = |span: &ByteSpan| {
         let piece = generated.source.piece(span.start);
         if piece.start > 0 {
             let start = source.adopt(piece);

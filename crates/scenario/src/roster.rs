@@ -8,7 +8,7 @@ use sim_engine::network::NodeNo;
 use sim_node::config::{Config, Mode};
 
 /// The default IP address of a node.
-pub const HOME: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+pub const DEFAULT_IP: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// The addresses, names, zones and hosts of all nodes.
 ///
@@ -22,12 +22,12 @@ pub struct Roster {
     /// Hostname aliases, such as `cache-1:6379`.
     by_name: BTreeMap<String, NodeNo>,
     /// The display names of nodes whose IP address is synthetic.
-    called: BTreeMap<NodeNo, String>,
+    display_names: BTreeMap<NodeNo, String>,
     groups: BTreeMap<(GroupKind, String), Vec<NodeNo>>,
     /// The addresses that the script moves nodes to.
-    later: Vec<SocketAddr>,
+    future_addresses: Vec<SocketAddr>,
     /// The nodes that are not in cluster mode.
-    plain: BTreeSet<NodeNo>,
+    standalone: BTreeSet<NodeNo>,
     files: FileNames,
 }
 
@@ -56,7 +56,7 @@ impl GroupKind {
 
 /// The error for a name that does not identify exactly one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NoNode {
+pub enum NodeLookupError {
     Unknown,
     /// Several nodes have this port.
     Ambiguous,
@@ -82,10 +82,10 @@ impl Roster {
 
     /// Adds an alias such as `cache-1:6379`. If `replaces_address` is true, output shows the alias
     /// instead of the address.
-    pub fn also_call(&mut self, node: NodeNo, name: &str, replaces_address: bool) {
+    pub fn add_alias(&mut self, node: NodeNo, name: &str, replaces_address: bool) {
         self.by_name.insert(name.to_owned(), node);
         if replaces_address {
-            self.called.insert(node, name.to_owned());
+            self.display_names.insert(node, name.to_owned());
         }
     }
 
@@ -111,7 +111,7 @@ impl Roster {
     /// Returns true if the node is in cluster mode.
     #[must_use]
     pub fn is_member(&self, node: NodeNo) -> bool {
-        !self.plain.contains(&node)
+        !self.standalone.contains(&node)
     }
 
     #[must_use]
@@ -123,12 +123,12 @@ impl Roster {
     pub fn configure(&mut self, node: NodeNo, config: &Config) {
         self.files.add(node, config);
         if config.mode == Mode::Standalone {
-            self.set_plain(node);
+            self.set_standalone(node);
         }
     }
 
-    pub fn set_plain(&mut self, node: NodeNo) {
-        self.plain.insert(node);
+    pub fn set_standalone(&mut self, node: NodeNo) {
+        self.standalone.insert(node);
     }
 
     #[must_use]
@@ -137,13 +137,13 @@ impl Roster {
     }
 
     /// Records an address that the script will move a node to.
-    pub fn add_later(&mut self, address: SocketAddr) {
-        self.later.push(address);
+    pub fn add_future_address(&mut self, address: SocketAddr) {
+        self.future_addresses.push(address);
     }
 
     /// Returns all initial addresses and all addresses that nodes are moved to.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
-        self.addresses.iter().chain(&self.later).copied()
+        self.addresses.iter().chain(&self.future_addresses).copied()
     }
 
     /// Returns the shortest unambiguous name of a node.
@@ -152,7 +152,7 @@ impl Roster {
         let address = self.address(node);
         match self.by_port.get(&address.port()).map_or(0, Vec::len) {
             1 => address.port().to_string(),
-            _ => self.called.get(&node).cloned().unwrap_or_else(|| address.to_string()),
+            _ => self.display_names.get(&node).cloned().unwrap_or_else(|| address.to_string()),
         }
     }
 
@@ -165,9 +165,9 @@ impl Roster {
     ///
     /// # Errors
     /// Fails if no node or more than one node matches.
-    pub fn find(&self, word: &str) -> Result<NodeNo, NoNode> {
+    pub fn find(&self, word: &str) -> Result<NodeNo, NodeLookupError> {
         if let Ok(address) = word.parse::<SocketAddr>() {
-            return self.at(address).ok_or(NoNode::Unknown);
+            return self.at(address).ok_or(NodeLookupError::Unknown);
         }
         if let Some(&node) = self.by_name.get(word) {
             return Ok(node);
@@ -175,8 +175,8 @@ impl Roster {
         let nodes = word.parse::<u16>().ok().and_then(|port| self.by_port.get(&port));
         match nodes.map(Vec::as_slice) {
             Some(&[node]) => Ok(node),
-            Some(_) => Err(NoNode::Ambiguous),
-            None => Err(NoNode::Unknown),
+            Some(_) => Err(NodeLookupError::Ambiguous),
+            None => Err(NodeLookupError::Unknown),
         }
     }
 
@@ -215,26 +215,26 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_called_by_its_port_while_that_is_enough() {
+    fn node_is_named_by_port_if_unique() {
         let roster = roster(&["127.0.0.1:7000", "10.0.0.1:6379", "10.0.0.2:6379"]);
         assert_eq!(roster.find("7000"), Ok(NodeNo(0)));
-        assert_eq!(roster.find("6379"), Err(NoNode::Ambiguous));
+        assert_eq!(roster.find("6379"), Err(NodeLookupError::Ambiguous));
         assert_eq!(roster.find("10.0.0.2:6379"), Ok(NodeNo(2)));
-        assert_eq!(roster.find("7001"), Err(NoNode::Unknown));
-        assert_eq!(roster.find("all"), Err(NoNode::Unknown));
+        assert_eq!(roster.find("7001"), Err(NodeLookupError::Unknown));
+        assert_eq!(roster.find("all"), Err(NodeLookupError::Unknown));
         assert_eq!(roster.names(), ["7000", "10.0.0.1:6379", "10.0.0.2:6379"]);
     }
 
     #[test]
-    fn a_plain_server_is_no_member_of_a_cluster() {
+    fn standalone_server_is_not_a_member() {
         let mut roster = roster(&["127.0.0.1:7000", "127.0.0.1:7001", "127.0.0.1:7002"]);
-        roster.set_plain(NodeNo(1));
+        roster.set_standalone(NodeNo(1));
         assert_eq!(roster.members().collect::<Vec<_>>(), [NodeNo(0), NodeNo(2)]);
         assert_eq!(roster.all().count(), 3);
     }
 
     #[test]
-    fn an_address_is_taken_once() {
+    fn duplicate_address_is_rejected() {
         let mut roster = roster(&["127.0.0.1:7000"]);
         assert_eq!(roster.add("127.0.0.1:7000".parse().unwrap()), Err(NodeNo(0)));
         assert_eq!(roster.len(), 1);

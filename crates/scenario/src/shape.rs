@@ -9,7 +9,7 @@ use toml::de::{DeArray, DeValue};
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::DATE;
-use crate::source::Bytes;
+use crate::source::ByteSpan;
 use crate::suggest;
 use crate::tree::{TreeTable, TreeValue, article};
 use sim_node::config;
@@ -18,21 +18,21 @@ use sim_node::config;
 const STRUCTURE: [&str; 3] = ["cluster", "node", "script"];
 
 /// Checks a whole file and returns its errors. Missing top-level keys are reported at `end`, and
-/// `called` names the file in messages.
+/// `description` names the file in messages.
 pub(super) fn check(
     table: &mut TreeTable<'_>,
     schema: &Json,
-    end: Bytes,
-    called: &str,
+    end: ByteSpan,
+    description: &str,
 ) -> Vec<Diagnostic> {
-    let mut shape = Shape { root: schema, mistakes: Vec::new() };
-    shape.table(table, schema, &end, called);
-    shape.mistakes
+    let mut shape = Shape { root: schema, errors: Vec::new() };
+    shape.table(table, schema, &end, description);
+    shape.errors
 }
 
 struct Shape<'a> {
     root: &'a Json,
-    mistakes: Vec<Diagnostic>,
+    errors: Vec<Diagnostic>,
 }
 
 impl<'a> Shape<'a> {
@@ -86,14 +86,14 @@ impl<'a> Shape<'a> {
         let found = article(value.get_ref().type_str());
         let message = format!("invalid type for `{key}`");
         let label = format!("expected {expected}, found {found}");
-        let mistake =
+        let error =
             Diagnostic::new(message, value.span(), label).maybe_hint(meaning(key, schema));
         let quoted = value.get_ref().as_str().filter(|text| {
             let is_number = text.parse::<i64>().is_ok() && kinds.contains(&"integer");
             is_number || matches!(*text, "true" | "false") && kinds.contains(&"boolean")
         });
         let unquoted = quoted.map(|text| format!("remove the quotes: `{text}`"));
-        self.mistakes.push(mistake.maybe_hint(unquoted));
+        self.errors.push(error.maybe_hint(unquoted));
     }
 
     /// Checks a table, and returns false if a required key is missing.
@@ -101,7 +101,7 @@ impl<'a> Shape<'a> {
         &mut self,
         table: &mut TreeTable<'_>,
         schema: &'a Json,
-        span: &Bytes,
+        span: &ByteSpan,
         name: &str,
     ) -> bool {
         let known = schema["properties"].as_object();
@@ -111,7 +111,7 @@ impl<'a> Shape<'a> {
         for key in keys {
             let Some(value) = table.get_mut(&key) else { continue };
             let word = key.get_ref().as_ref();
-            let before = self.mistakes.len();
+            let before = self.errors.len();
             let is_table = value.get_ref().is_table() || value.get_ref().is_array();
             let fits = if let Some(property) = known.and_then(|known| known.get(word)) {
                 self.value(value, property, word)
@@ -123,12 +123,12 @@ impl<'a> Shape<'a> {
                 let hint = self
                     .misplaced(word)
                     .or_else(|| suggest::hint(word, names().collect::<Vec<_>>()));
-                self.mistakes.push(Diagnostic::new(message, key.span(), label).maybe_hint(hint));
+                self.errors.push(Diagnostic::new(message, key.span(), label).maybe_hint(hint));
                 false
             };
             let is_unknown_table = is_table && known.is_some_and(|known| !known.contains_key(word));
             if STRUCTURE.contains(&word) || is_unknown_table {
-                self.mistakes[before..].iter_mut().for_each(|it| it.topic = Topic::Structure);
+                self.errors[before..].iter_mut().for_each(|it| it.topic = Topic::Structure);
             }
             if !fits {
                 table.remove(&key);
@@ -145,8 +145,8 @@ impl<'a> Shape<'a> {
                 let is_item = name == format!("`{key}`");
                 let message =
                     format!("{} is missing the key `{key}`", if is_item { "this table" } else { name });
-                let mistake = Diagnostic::new(message, span.clone(), format!("expected `{key}`"));
-                self.mistakes.push(mistake.maybe_hint(meaning));
+                let error = Diagnostic::new(message, span.clone(), format!("expected `{key}`"));
+                self.errors.push(error.maybe_hint(meaning));
             }
         }
         complete
@@ -174,7 +174,7 @@ impl<'a> Shape<'a> {
         })
     }
 
-    fn range(&mut self, number: Option<i128>, span: Bytes, schema: &Json, key: &str) -> bool {
+    fn range(&mut self, number: Option<i128>, span: ByteSpan, schema: &Json, key: &str) -> bool {
         let bound = |name: &str| schema[name].as_i64().map(i128::from);
         let unsigned = schema["format"].as_str().is_some_and(|format| format.starts_with("uint"));
         let least = bound("minimum").unwrap_or(if unsigned { 0 } else { i128::from(i64::MIN) });
@@ -186,7 +186,7 @@ impl<'a> Shape<'a> {
         let fits = number.is_some_and(|number| (least..=most).contains(&number));
         if !fits {
             let label = format!("must be between {least} and {most}");
-            self.mistakes.push(Diagnostic::new(format!("`{key}` is out of range"), span, label));
+            self.errors.push(Diagnostic::new(format!("`{key}` is out of range"), span, label));
         }
         fits
     }

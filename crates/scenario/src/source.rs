@@ -9,17 +9,17 @@ use std::ops::Range;
 use crate::spelling::as_toml;
 
 /// A byte range in a [`Source`].
-pub type Bytes = Range<usize>;
+pub type ByteSpan = Range<usize>;
 
 /// The text of a scenario file, followed by its overrides and imports.
 #[derive(Debug, Clone)]
 pub struct Source {
-    pieces: Vec<Piece>,
+    pieces: Vec<SourcePart>,
 }
 
 /// A named part of a [`Source`], such as a file or an override.
 #[derive(Debug, Clone)]
-pub struct Piece {
+pub struct SourcePart {
     /// The name shown in diagnostics: a path or a command-line option.
     pub name: String,
     pub text: String,
@@ -32,7 +32,7 @@ pub struct Piece {
 
 /// A human-readable location. Lines and columns start at 1, and columns count characters.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place<'a> {
+pub struct SourceLocation<'a> {
     pub name: &'a str,
     pub line: usize,
     pub column: usize,
@@ -43,14 +43,14 @@ impl Source {
     pub fn new(name: impl Into<String>, text: impl Into<String>) -> Source {
         let text = text.into();
         let toml = as_toml(&text);
-        Source { pieces: vec![Piece { name: name.into(), text, toml, start: 0 }] }
+        Source { pieces: vec![SourcePart { name: name.into(), text, toml, start: 0 }] }
     }
 
     /// Appends a named text and returns its starting offset.
     pub fn add(&mut self, name: impl Into<String>, text: impl Into<String>) -> usize {
         let start = self.end();
         let text = text.into();
-        self.pieces.push(Piece { name: name.into(), toml: text.clone(), text, start });
+        self.pieces.push(SourcePart { name: name.into(), toml: text.clone(), text, start });
         start
     }
 
@@ -66,14 +66,14 @@ impl Source {
 
     /// Returns the main file.
     #[must_use]
-    pub fn file(&self) -> &Piece {
+    pub fn file(&self) -> &SourcePart {
         &self.pieces[0]
     }
 
     /// Appends a piece of another source and returns its new starting offset.
-    pub fn adopt(&mut self, piece: &Piece) -> usize {
+    pub fn adopt(&mut self, piece: &SourcePart) -> usize {
         let start = self.end();
-        self.pieces.push(Piece { start, ..piece.clone() });
+        self.pieces.push(SourcePart { start, ..piece.clone() });
         start
     }
 
@@ -85,14 +85,14 @@ impl Source {
 
     /// Returns the piece that contains `offset`.
     #[must_use]
-    pub fn piece(&self, offset: usize) -> &Piece {
+    pub fn piece(&self, offset: usize) -> &SourcePart {
         let after = self.pieces.partition_point(|piece| piece.start <= offset);
         &self.pieces[after.saturating_sub(1)]
     }
 
     /// Returns the normalised text of `range`, or an empty string if it spans several pieces.
     #[must_use]
-    pub fn text(&self, range: &Bytes) -> &str {
+    pub fn text(&self, range: &ByteSpan) -> &str {
         let piece = self.piece(range.start);
         piece
             .toml
@@ -102,19 +102,19 @@ impl Source {
 
     /// Returns the span of a TOML string without its quotes.
     #[must_use]
-    pub fn inside_quotes(&self, range: &Bytes) -> Bytes {
+    pub fn inside_quotes(&self, range: &ByteSpan) -> ByteSpan {
         let quoted = self.text(range).starts_with(['"', '\'']);
         if quoted && range.len() > 2 { range.start + 1..range.end - 1 } else { range.clone() }
     }
 
     /// Returns the file name, line and column of `offset`.
     #[must_use]
-    pub fn place(&self, offset: usize) -> Place<'_> {
+    pub fn location(&self, offset: usize) -> SourceLocation<'_> {
         let piece = self.piece(offset);
         let within = char_start(&piece.text, offset - piece.start);
         let before = &piece.text[..within];
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
-        Place {
+        SourceLocation {
             name: &piece.name,
             line: before.matches('\n').count() + 1,
             column: before[line_start..].chars().count() + 1,
@@ -133,26 +133,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_counts_lines_and_characters_from_one() {
+    fn lines_and_columns_start_at_one() {
         let source = Source::new("a.toml", "eins\nzwölf = 1\n");
-        assert_eq!(source.place(0), Place { name: "a.toml", line: 1, column: 1 });
+        assert_eq!(source.location(0), SourceLocation { name: "a.toml", line: 1, column: 1 });
         let equals = source.file().text.find('=').unwrap();
-        assert_eq!(source.place(equals), Place { name: "a.toml", line: 2, column: 7 });
+        assert_eq!(source.location(equals), SourceLocation { name: "a.toml", line: 2, column: 7 });
     }
 
     #[test]
-    fn an_offset_belongs_to_the_piece_it_lies_in() {
+    fn offset_maps_to_its_piece() {
         let mut source = Source::new("a.toml", "seed = 1");
         let start = source.add("--set seed=2", "seed = 2");
-        assert_eq!(source.place(start).name, "--set seed=2");
-        assert_eq!(source.place(start + 7).column, 8);
+        assert_eq!(source.location(start).name, "--set seed=2");
+        assert_eq!(source.location(start + 7).column, 8);
         assert_eq!(source.text(&(start..start + 4)), "seed");
-        assert_eq!(source.place(8).name, "a.toml");
+        assert_eq!(source.location(8).name, "a.toml");
     }
 
     #[test]
-    fn an_offset_beyond_the_end_is_the_end() {
-        assert_eq!(Source::new("a", "xy").place(99).column, 3);
-        assert_eq!(Source::new("a", "").place(0).line, 1);
+    fn offset_is_clamped_to_the_end() {
+        assert_eq!(Source::new("a", "xy").location(99).column, 3);
+        assert_eq!(Source::new("a", "").location(0).line, 1);
     }
 }

@@ -38,7 +38,7 @@ pub(super) fn as_toml(text: &str) -> String {
                 0
             }
             // An invisible character inside a word is kept, because the intended word is unknown.
-            _ if c.is_whitespace() || is_invisible(c) && !is_amid_a_word(before, behind) => {
+            _ if c.is_whitespace() || is_invisible(c) && !is_inside_word(before, behind) => {
                 typed.extend(std::iter::repeat_n(' ', c.len_utf8()));
                 0
             }
@@ -50,9 +50,9 @@ pub(super) fn as_toml(text: &str) -> String {
     typed
 }
 
-fn is_amid_a_word(before: Option<char>, behind: &str) -> bool {
+fn is_inside_word(before: Option<char>, after: &str) -> bool {
     let is_in_word = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
-    before.is_some_and(is_in_word) && behind.starts_with(is_in_word)
+    before.is_some_and(is_in_word) && after.starts_with(is_in_word)
 }
 
 /// Returns the length of a TOML string including its quotes. An unterminated string extends to the
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spaces_outside_of_strings_are_plain_ones() {
+    fn spaces_outside_strings_are_normalised() {
         assert_eq!(as_toml("a\u{a0}=\u{3000}1\u{200b}\n"), "a  =   1   \n");
         assert_eq!(as_toml("a = 1\u{2028}b = 2"), "a = 1\n  b = 2");
         assert_eq!(as_toml("se\u{ad}ed = 1"), "se\u{ad}ed = 1", "the intended word is unknown");
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn typographic_quotes_are_plain_ones_where_a_string_begins() {
+    fn typographic_quotes_are_normalised() {
         assert_eq!(as_toml("a = “b c”, 1"), "a =   \"b c\"  , 1");
         assert_eq!(as_toml("[„a“, ‘b’]"), "[  \"a\"  ,   'b'  ]");
         assert_eq!(as_toml("a = “say \"b\"”"), "a =   'say \"b\"'  ");
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn the_marks_of_a_block_in_markdown_are_left_out() {
+    fn markdown_fences_are_removed() {
         assert_eq!(as_toml("```toml\na = 1\n```\n"), "       \na = 1\n   \n");
         assert_eq!(as_toml("a = 1\n```\n"), "a = 1\n```\n");
     }

@@ -9,16 +9,16 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     let word = word.to_lowercase();
     // Allow one edit per three letters. Beyond that, it is probably a different word.
     let letters = word.chars().count();
-    let slips_max = (letters / 3).clamp(1, 3);
+    let max_distance = (letters / 3).clamp(1, 3);
     let mut near: Vec<(usize, &str)> = candidates
         .into_iter()
         // The length difference is a lower bound on the edit distance, and much cheaper to compute.
-        .filter(|candidate| candidate.chars().count().abs_diff(letters) <= slips_max)
+        .filter(|candidate| candidate.chars().count().abs_diff(letters) <= max_distance)
         .filter(|candidate| !differ_in_meaning(&word, &candidate.to_lowercase()))
         .map(|candidate| (strsim::osa_distance(&word, &candidate.to_lowercase()), candidate))
-        .filter(|&(slips, _)| slips <= slips_max)
+        .filter(|&(distance, _)| distance <= max_distance)
         .collect();
-    near.sort_by_key(|&(slips, _)| slips);
+    near.sort_by_key(|&(distance, _)| distance);
     let is_numeric = word.starts_with(|c: char| c.is_ascii_digit());
     match near[..] {
         // A tie between numbers, such as 7003 with 7000 and 7001, suggests a different port rather
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slip_of_the_finger_is_recognised() {
+    fn typos_are_recognised() {
         let steps = ["partition", "pause", "restart", "start", "segfault"];
         assert_eq!(nearest("segfualt", steps), Some("segfault"));
         assert_eq!(nearest("Restart", steps), Some("restart"));
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_list_is_shown_where_nothing_is_near() {
+    fn candidates_are_listed_if_none_is_close() {
         assert_eq!(hint("x9", ["ok", "fail"]).as_deref(), Some("use one of: ok, fail"));
         assert_eq!(hint("fial", ["ok", "fail"]).as_deref(), Some("did you mean `fail`?"));
         assert_eq!(hint("x", []), None);

@@ -10,7 +10,7 @@ use sim_store::id::NodeId;
 
 /// The value of a name defined by `let`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Named {
+pub enum BoundValue {
     Node(NodeNo),
     Number(u64),
     /// A saved node ID, which stays the same even if the node loses its nodes.conf.
@@ -19,7 +19,7 @@ pub enum Named {
 
 /// The value that a placeholder refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Meaning {
+pub enum PlaceholderValue {
     /// The name of a node, as used in steps.
     Name(NodeNo),
     Id(NodeNo),
@@ -34,29 +34,29 @@ pub enum Meaning {
 
 /// Resolves the text inside a pair of braces, or returns `None` if it is not a placeholder. `named`
 /// looks up the names defined by `let`.
-pub fn meaning(
+pub fn resolve(
     text: &str,
     roster: &Roster,
-    named: impl Fn(&str) -> Option<Named>,
-) -> Option<Meaning> {
+    named: impl Fn(&str) -> Option<BoundValue>,
+) -> Option<PlaceholderValue> {
     if text == "round" {
-        return Some(Meaning::Round);
+        return Some(PlaceholderValue::Round);
     }
     match text.rsplit_once('.') {
         None => named(text).map(|named| match named {
-            Named::Node(node) => Meaning::Name(node),
-            Named::Number(number) => Meaning::Number(number),
-            Named::Id(id) => Meaning::SavedId(id),
+            BoundValue::Node(node) => PlaceholderValue::Name(node),
+            BoundValue::Number(number) => PlaceholderValue::Number(number),
+            BoundValue::Id(id) => PlaceholderValue::SavedId(id),
         }),
         Some((name, what)) => {
             let node = match named(name) {
-                Some(Named::Node(node)) => node,
-                Some(Named::Number(_) | Named::Id(_)) => return None,
+                Some(BoundValue::Node(node)) => node,
+                Some(BoundValue::Number(_) | BoundValue::Id(_)) => return None,
                 None => roster.find(name).ok()?,
             };
             match what {
-                "id" => Some(Meaning::Id(node)),
-                "port" => Some(Meaning::Port(node)),
+                "id" => Some(PlaceholderValue::Id(node)),
+                "port" => Some(PlaceholderValue::Port(node)),
                 _ => None,
             }
         }
@@ -122,12 +122,12 @@ pub struct Expanded {
 /// a single pair.
 pub fn expand(text: &str, mut value: impl FnMut(&str) -> Option<String>) -> Expanded {
     let mut expanded = String::with_capacity(text.len());
-    let mut meant = Vec::new();
+    let mut resolved = Vec::new();
     for piece in pieces(text) {
         match piece {
             TemplatePiece::Plain(text) => expanded.push_str(text),
             TemplatePiece::Doubled(inner) => {
-                meant.push(expanded.len());
+                resolved.push(expanded.len());
                 expanded.extend(["{", inner, "}"]);
             }
             TemplatePiece::Pair(_, inner) => match value(inner) {
@@ -136,7 +136,7 @@ pub fn expand(text: &str, mut value: impl FnMut(&str) -> Option<String>) -> Expa
             },
         }
     }
-    Expanded { text: expanded, meant }
+    Expanded { text: expanded, meant: resolved }
 }
 
 #[cfg(test)]
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_known_is_replaced() {
+    fn unknown_placeholders_are_kept() {
         let value = |text: &str| (text == "a").then(|| "1".to_owned());
         let expand = |text| super::expand(text, value).text;
         assert_eq!(expand("{a} {b} {a"), "1 {b} {a");
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_doubled_pair_stands_for_a_plain_one() {
+    fn doubled_braces_are_literal() {
         let value = |text: &str| (text == "a").then(|| "1".to_owned());
         let expand = |text| super::expand(text, value);
         let expanded = expand("{{a}} {{b}} {{a} {a}}");
@@ -168,20 +168,20 @@ mod tests {
     }
 
     #[test]
-    fn braces_stand_for_nodes_that_have_a_name_and_for_parts_of_them() {
+    fn placeholders_resolve_to_nodes_and_numbers() {
         let mut roster = Roster::default();
         let node = roster.add("127.0.0.1:7000".parse().unwrap()).unwrap();
         let named = |name: &str| match name {
-            "victim" => Some(Named::Node(node)),
-            "epoch" => Some(Named::Number(7)),
+            "victim" => Some(BoundValue::Node(node)),
+            "epoch" => Some(BoundValue::Number(7)),
             _ => None,
         };
-        let meaning = |text: &str| meaning(text, &roster, named);
-        assert_eq!(meaning("victim"), Some(Meaning::Name(node)));
-        assert_eq!(meaning("victim.id"), Some(Meaning::Id(node)));
-        assert_eq!(meaning("7000.port"), Some(Meaning::Port(node)));
-        assert_eq!(meaning("epoch"), Some(Meaning::Number(7)));
-        assert_eq!(meaning("round"), Some(Meaning::Round));
+        let meaning = |text: &str| resolve(text, &roster, named);
+        assert_eq!(meaning("victim"), Some(PlaceholderValue::Name(node)));
+        assert_eq!(meaning("victim.id"), Some(PlaceholderValue::Id(node)));
+        assert_eq!(meaning("7000.port"), Some(PlaceholderValue::Port(node)));
+        assert_eq!(meaning("epoch"), Some(PlaceholderValue::Number(7)));
+        assert_eq!(meaning("round"), Some(PlaceholderValue::Round));
         for text in ["7000", "7001.id", "victim.size", "epoch.id", "06S", "n", ""] {
             assert_eq!(meaning(text), None, "{text}");
         }

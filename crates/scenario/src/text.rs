@@ -10,7 +10,7 @@ const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}
 /// Decodes a file, and also returns an error if its encoding is invalid. Lines in the result end
 /// with LF or CRLF.
 pub(super) fn decode(bytes: &[u8]) -> (String, Option<Diagnostic>) {
-    let (text, mistake) = match bytes {
+    let (text, error) = match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => (String::new(), Some(utf_32())),
         [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
@@ -21,7 +21,7 @@ pub(super) fn decode(bytes: &[u8]) -> (String, Option<Diagnostic>) {
         [0xef, 0xbb, 0xbf, rest @ ..] => utf_8(rest),
         _ => utf_8(bytes),
     };
-    (with_newlines(text), mistake)
+    (with_newlines(text), error)
 }
 
 fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> (String, Option<Diagnostic>) {
@@ -38,12 +38,12 @@ fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> (String, Option<Diagnostic>
         broken.get_or_insert(text.len());
         text.push(char::REPLACEMENT_CHARACTER);
     }
-    let mistake = broken.map(|at| {
+    let error = broken.map(|at| {
         let span = at..at + char::REPLACEMENT_CHARACTER.len_utf8();
         Diagnostic::new("the file is not valid UTF-16", span, "invalid character")
             .hint("save the file as UTF-8")
     });
-    (text, mistake)
+    (text, error)
 }
 
 fn utf_32() -> Diagnostic {
@@ -55,17 +55,17 @@ fn utf_32() -> Diagnostic {
 /// author probably saw.
 fn utf_8(bytes: &[u8]) -> (String, Option<Diagnostic>) {
     let mut text = String::with_capacity(bytes.len());
-    let mut mistake = None;
+    let mut error = None;
     for chunk in bytes.utf8_chunks() {
         text.push_str(chunk.valid());
         for &byte in chunk.invalid() {
             let at = text.len();
             let c = windows_1252(byte);
             text.push(c);
-            mistake.get_or_insert_with(|| not_utf_8(byte, c, at));
+            error.get_or_insert_with(|| not_utf_8(byte, c, at));
         }
     }
-    (text, mistake)
+    (text, error)
 }
 
 fn not_utf_8(byte: u8, c: char, at: usize) -> Diagnostic {
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_read_in_utf_8_and_utf_16_with_a_mark_or_without() {
+    fn utf_8_and_utf_16_decode_with_or_without_a_bom() {
         for text in [TEXT, &format!("\u{feff}{TEXT}")] {
             assert_eq!(decode(text.as_bytes()), (TEXT.to_owned(), None));
             assert_eq!(decode(&utf_16(u16::to_le_bytes, text)), (TEXT.to_owned(), None));
@@ -118,15 +118,15 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_no_such_encoding_is_pointed_at() {
-        let (text, mistake) = decode(b"# Gr\xf6\xdfe \x80\nseed = 7\n");
+    fn invalid_encodings_are_reported_with_a_span() {
+        let (text, error) = decode(b"# Gr\xf6\xdfe \x80\nseed = 7\n");
         assert_eq!(text, "# Größe €\nseed = 7\n");
-        let mistake = mistake.unwrap();
+        let error = error.unwrap();
         assert_eq!(
-            (mistake.span, mistake.label.as_str()),
+            (error.span, error.label.as_str()),
             (4..6, "invalid byte 0xf6")
         );
-        assert!(mistake.hint.unwrap().contains("Windows-1252 this byte is `ö`"));
+        assert!(error.hint.unwrap().contains("Windows-1252 this byte is `ö`"));
         let mut damaged = utf_16(u16::to_le_bytes, "\u{feff}a = 1\n");
         damaged.extend([0x00, 0xd8, 0x0a, 0x00, 0x41]);
         assert_eq!(decode(&damaged).1.unwrap().span, 6..9);
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_line_end_is_one() {
+    fn lone_carriage_returns_become_newlines() {
         assert_eq!(decode(b"a\rb\r\nc\nd\r").0, "a\nb\r\nc\nd\n");
     }
 }

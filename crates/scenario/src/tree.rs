@@ -15,24 +15,24 @@ type TreeKey<'t> = Spanned<DeString<'t>>;
 /// Parses TOML with error recovery, and returns the partial table along with the syntax errors.
 pub(super) fn parse(text: &str) -> (TreeTable<'_>, Vec<Diagnostic>) {
     let (table, errors) = DeTable::parse_recoverable(text);
-    let mut mistakes: Vec<Diagnostic> = Vec::new();
+    let mut diagnostics: Vec<Diagnostic> = Vec::new();
     for error in errors {
         let span = error.span().unwrap_or(0..0);
         // A single typo often causes several errors on the same line, so keep only the first.
         let same_line = |known: &Diagnostic| {
             text.get(known.span.start..span.start).is_some_and(|between| !between.contains('\n'))
         };
-        if mistakes.iter().any(same_line) {
+        if diagnostics.iter().any(same_line) {
             continue;
         }
         let (title, label) = match error.message().split_once(", expected ") {
             Some((title, expected)) => (title, format!("expected {expected}")),
             None => (error.message(), String::new()),
         };
-        mistakes
+        diagnostics
             .push(Diagnostic::new(format!("invalid TOML: {title}"), span, label).about(Topic::Syntax));
     }
-    (table.into_inner(), mistakes)
+    (table.into_inner(), diagnostics)
 }
 
 /// Returns true if the rest of the file keeps its structure despite a syntax error: a missing comma, or a value without
@@ -59,7 +59,7 @@ pub(super) fn ensure_script(table: &mut TreeTable<'_>) {
 
 /// A `key=value` override from the command line, formatted as TOML.
 #[derive(Debug)]
-pub(super) struct Pair {
+pub(super) struct KeyOverride {
     text: String,
     /// The offset of the override in the source.
     start: usize,
@@ -70,7 +70,7 @@ pub(super) struct Pair {
 ///
 /// # Errors
 /// Fails if the `=` is missing or the key is invalid.
-pub(super) fn read_pair(source: &mut Source, pair: &str) -> Result<Pair, Diagnostic> {
+pub(super) fn parse_override(source: &mut Source, pair: &str) -> Result<KeyOverride, Diagnostic> {
     let name = format!("--set {pair}");
     let Some((key, value)) = pair.split_once('=') else {
         let start = source.add(name, pair);
@@ -83,7 +83,7 @@ pub(super) fn read_pair(source: &mut Source, pair: &str) -> Result<Pair, Diagnos
         let text = format!("{key}={value}");
         if !text.contains('\n') && DeTable::parse(&text).is_ok() {
             let start = source.add(name, text.clone());
-            return Ok(Pair { text, start });
+            return Ok(KeyOverride { text, start });
         }
     }
     let start = source.add(name, pair);
@@ -94,31 +94,31 @@ pub(super) fn read_pair(source: &mut Source, pair: &str) -> Result<Pair, Diagnos
 ///
 /// # Errors
 /// Fails if the key's path passes through a value that is not a table.
-pub(super) fn put_over<'t>(table: &mut TreeTable<'t>, pair: &'t Pair) -> Result<(), Diagnostic> {
+pub(super) fn apply_override<'t>(table: &mut TreeTable<'t>, pair: &'t KeyOverride) -> Result<(), Diagnostic> {
     let (over, _) = DeTable::parse_recoverable(&pair.text);
-    merge(table, moved(over.into_inner(), pair.start))
+    merge(table, shift_spans(over.into_inner(), pair.start))
 }
 
 /// Shifts all spans in the table by `by` bytes.
-fn moved(table: TreeTable<'_>, by: usize) -> TreeTable<'_> {
+fn shift_spans(table: TreeTable<'_>, by: usize) -> TreeTable<'_> {
     let entries = table.into_iter().map(|(key, value)| {
-        let place = key.span();
-        let key = Spanned::new(place.start + by..place.end + by, key.into_inner());
-        (key, moved_value(value, by))
+        let span = key.span();
+        let key = Spanned::new(span.start + by..span.end + by, key.into_inner());
+        (key, shift_value_spans(value, by))
     });
     entries.collect()
 }
 
-fn moved_value(value: TreeValue<'_>, by: usize) -> TreeValue<'_> {
-    let place = value.span();
+fn shift_value_spans(value: TreeValue<'_>, by: usize) -> TreeValue<'_> {
+    let span = value.span();
     let value = match value.into_inner() {
-        DeValue::Table(table) => DeValue::Table(moved(table, by)),
+        DeValue::Table(table) => DeValue::Table(shift_spans(table, by)),
         DeValue::Array(list) => {
-            DeValue::Array(list.into_iter().map(|value| moved_value(value, by)).collect())
+            DeValue::Array(list.into_iter().map(|value| shift_value_spans(value, by)).collect())
         }
         plain => plain,
     };
-    Spanned::new(place.start + by..place.end + by, value)
+    Spanned::new(span.start + by..span.end + by, value)
 }
 
 fn merge<'t>(table: &mut TreeTable<'t>, over: TreeTable<'t>) -> Result<(), Diagnostic> {
@@ -154,14 +154,14 @@ fn merge_into_list<'t>(
     over: TreeTable<'t>,
 ) -> Result<(), Diagnostic> {
     for (name, value) in over {
-        let called = list.iter().filter_map(|one| called(one.get_ref()));
+        let called = list.iter().filter_map(|one| entry_name(one.get_ref()));
         let names: Vec<String> = called.collect();
         let list_name = list_key.get_ref();
         let Some(at) = names.iter().position(|known| known == name.get_ref()) else {
             let message = format!("unknown {list_name} `{}`", name.get_ref());
-            let mistake = Diagnostic::new(message, name.span(), "not defined in this scenario");
+            let error = Diagnostic::new(message, name.span(), "not defined in this scenario");
             let hint = format!("use one of: {}", names.join(", "));
-            return Err(mistake.hint(hint));
+            return Err(error.hint(hint));
         };
         let DeValue::Table(more) = value.into_inner() else {
             let message = format!("`{list_name}.{}` is a table", name.get_ref());
@@ -175,7 +175,7 @@ fn merge_into_list<'t>(
 }
 
 /// Returns the `name` or `port` that identifies a table in an array.
-fn called(value: &DeValue<'_>) -> Option<String> {
+fn entry_name(value: &DeValue<'_>) -> Option<String> {
     let table = value.as_table()?;
     match (table.get("name"), table.get("port")) {
         (Some(name), _) => name.get_ref().as_str().map(str::to_owned),
@@ -226,12 +226,12 @@ mod tests {
         look: impl Fn(&TreeTable<'_>) -> T,
     ) -> Result<T, Diagnostic> {
         let mut source = Source::new("a.toml", text);
-        let pairs: Vec<Pair> =
-            pairs.iter().map(|pair| read_pair(&mut source, pair)).collect::<Result<_, _>>()?;
-        let (mut table, mistakes) = parse(text);
-        assert_eq!(mistakes, []);
+        let pairs: Vec<KeyOverride> =
+            pairs.iter().map(|pair| parse_override(&mut source, pair)).collect::<Result<_, _>>()?;
+        let (mut table, errors) = parse(text);
+        assert_eq!(errors, []);
         for pair in &pairs {
-            put_over(&mut table, pair)?;
+            apply_override(&mut table, pair)?;
         }
         Ok(look(&table))
     }
@@ -261,24 +261,24 @@ mod tests {
         };
         let rates = with(text, &["workload.b.rate=5"], |table| [rate(table, 0), rate(table, 1)]);
         assert_eq!(rates.unwrap(), ["1", "5"]);
-        let mistake = with(text, &["workload.c.rate=5"], |_| ()).unwrap_err();
-        assert_eq!(mistake.message, "unknown workload `c`");
+        let error = with(text, &["workload.c.rate=5"], |_| ()).unwrap_err();
+        assert_eq!(error.message, "unknown workload `c`");
         assert!(with(text, &["workload.a=5"], |_| ()).is_err());
     }
 
     #[test]
     fn an_override_is_underlined_in_its_own_text() {
         let mut source = Source::new("a.toml", "seed = 1");
-        let pair = read_pair(&mut source, "seed=77").unwrap();
+        let pair = parse_override(&mut source, "seed=77").unwrap();
         let (mut table, _) = parse("seed = 1");
-        put_over(&mut table, &pair).unwrap();
+        apply_override(&mut table, &pair).unwrap();
         let span = table["seed"].span();
         assert_eq!(source.text(&span), "77");
-        assert_eq!(source.place(span.start).name, "--set seed=77");
+        assert_eq!(source.location(span.start).name, "--set seed=77");
     }
 
     #[test]
-    fn an_override_cannot_reach_into_what_is_no_table() {
+    fn invalid_overrides_are_rejected() {
         let fails = |text, pair| with(text, &[pair], |_| ()).is_err();
         assert!(fails("seed = 1", "seed.x=1"));
         assert!(fails("seed = 1", "seed"));
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn an_override_is_one_key() {
+    fn override_cannot_set_several_keys() {
         assert!(with("", &["a=1\nb=2"], |_| ()).is_err());
     }
 }

@@ -10,7 +10,7 @@ use jiff::tz::TimeZone;
 
 use crate::characters::is_dash;
 use sim_engine::network::kernel::Kernel;
-use sim_engine::world::disk::Takes;
+use sim_engine::world::disk::DurationModel;
 use sim_store::time::{Span, Time, Wall};
 
 /// The spellings of each unit of time, and its length in microseconds.
@@ -31,7 +31,7 @@ const DAY: u64 = 86_400_000_000;
 
 /// The error for an invalid value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BadUnit {
+pub struct InvalidValue {
     /// The problem, shown as the label under the value.
     pub problem: String,
     /// A suggestion for how to fix the value.
@@ -45,19 +45,19 @@ pub struct SpanRange {
     pub high: Span,
 }
 
-fn bad<T>(problem: impl Into<String>) -> Result<T, BadUnit> {
-    Err(BadUnit { problem: problem.into(), hint: None })
+fn bad<T>(problem: impl Into<String>) -> Result<T, InvalidValue> {
+    Err(InvalidValue { problem: problem.into(), hint: None })
 }
 
-fn bad_hint<T>(problem: impl Into<String>, hint: impl Into<String>) -> Result<T, BadUnit> {
-    Err(BadUnit { problem: problem.into(), hint: Some(hint.into()) })
+fn bad_hint<T>(problem: impl Into<String>, hint: impl Into<String>) -> Result<T, InvalidValue> {
+    Err(InvalidValue { problem: problem.into(), hint: Some(hint.into()) })
 }
 
 /// Parses a duration, which is a number followed by a unit.
 ///
 /// # Errors
 /// Fails if the duration is malformed, finer than a microsecond, or too large.
-pub fn duration(text: &str) -> Result<Span, BadUnit> {
+pub fn duration(text: &str) -> Result<Span, InvalidValue> {
     if let Some((low, _)) = text.split_once("..") {
         return bad_hint(
             "a range is not allowed here",
@@ -71,7 +71,7 @@ pub fn duration(text: &str) -> Result<Span, BadUnit> {
     if unit.is_empty() {
         // Only suggest a unit if the result would be valid.
         let hint = scaled(number, 1_000_000).map(|_| format!("did you mean `{number}s`?"));
-        return Err(BadUnit { problem: "missing unit".to_owned(), hint: hint.ok() });
+        return Err(InvalidValue { problem: "missing unit".to_owned(), hint: hint.ok() });
     }
     let Some(&(_, scale)) = UNITS.iter().find(|(names, _)| names.contains(&unit)) else {
         return bad_hint(format!("unknown time unit `{unit}`"), "use one of: us, ms, s, m, h");
@@ -83,9 +83,9 @@ pub fn duration(text: &str) -> Result<Span, BadUnit> {
 ///
 /// # Errors
 /// Fails if the duration is invalid or zero.
-pub fn positive(text: &str) -> Result<Span, BadUnit> {
+pub fn positive(text: &str) -> Result<Span, InvalidValue> {
     match duration(text)? {
-        Span::ZERO => Err(BadUnit { problem: "must be greater than zero".to_owned(), hint: None }),
+        Span::ZERO => Err(InvalidValue { problem: "must be greater than zero".to_owned(), hint: None }),
         span => Ok(span),
     }
 }
@@ -94,10 +94,10 @@ pub fn positive(text: &str) -> Result<Span, BadUnit> {
 ///
 /// # Errors
 /// Fails if the duration is invalid.
-pub fn takes(text: &str) -> Result<Takes, BadUnit> {
+pub fn takes(text: &str) -> Result<DurationModel, InvalidValue> {
     match text.strip_prefix("about ") {
-        Some(span) => duration(span.trim_start()).map(Takes::About),
-        None => duration(text).map(Takes::Exactly),
+        Some(span) => duration(span.trim_start()).map(DurationModel::About),
+        None => duration(text).map(DurationModel::Exactly),
     }
 }
 
@@ -105,7 +105,7 @@ pub fn takes(text: &str) -> Result<Takes, BadUnit> {
 ///
 /// # Errors
 /// Fails if the version is malformed or too old to be modelled.
-pub fn kernel(text: &str) -> Result<Kernel, BadUnit> {
+pub fn kernel(text: &str) -> Result<Kernel, InvalidValue> {
     let mut numbers = text.split(|character: char| !character.is_ascii_digit()).map(str::parse);
     let (Some(Ok(major)), Some(Ok(minor))) = (numbers.next(), numbers.next()) else {
         return bad_hint("not a Linux version", "write the major and minor version, such as `6.5`");
@@ -120,7 +120,7 @@ pub fn kernel(text: &str) -> Result<Kernel, BadUnit> {
 ///
 /// # Errors
 /// Fails if a duration is invalid or the minimum exceeds the maximum.
-pub fn span_range(text: &str) -> Result<SpanRange, BadUnit> {
+pub fn span_range(text: &str) -> Result<SpanRange, InvalidValue> {
     let (low, high) = match text.split_once("..") {
         Some((low, high)) => (duration(low)?, duration(high)?),
         None => (duration(text)?, duration(text)?),
@@ -138,7 +138,7 @@ pub fn span_range(text: &str) -> Result<SpanRange, BadUnit> {
 ///
 /// # Errors
 /// Fails if the range is invalid or its maximum is zero.
-pub fn some_span_range(text: &str) -> Result<SpanRange, BadUnit> {
+pub fn nonzero_span_range(text: &str) -> Result<SpanRange, InvalidValue> {
     let range = span_range(text)?;
     match range.high {
         Span::ZERO => bad_hint("must be greater than zero", "use at least `1us`"),
@@ -150,7 +150,7 @@ pub fn some_span_range(text: &str) -> Result<SpanRange, BadUnit> {
 ///
 /// # Errors
 /// Fails if the duration is invalid or too large.
-pub fn signed_duration(text: &str) -> Result<i64, BadUnit> {
+pub fn signed_duration(text: &str) -> Result<i64, InvalidValue> {
     let (sign, rest) = match text.strip_prefix(|c| c == '-' || is_dash(c)) {
         Some(rest) => (-1, rest),
         None => (1, text.strip_prefix('+').unwrap_or(text)),
@@ -165,14 +165,14 @@ pub fn signed_duration(text: &str) -> Result<i64, BadUnit> {
 ///
 /// # Errors
 /// Fails if the drift is malformed or exceeds 10%.
-pub fn drift(text: &str) -> Result<i32, BadUnit> {
-    const MOST: i32 = 100_000;
+pub fn drift(text: &str) -> Result<i32, InvalidValue> {
+    const MAX: i32 = 100_000;
     let Some(number) = text.strip_suffix("ppm") else {
         return bad_hint("missing unit `ppm`", "write a drift such as `50ppm` or `-200ppm`");
     };
     match number.parse::<i32>() {
-        Ok(drift) if (-MOST..=MOST).contains(&drift) => Ok(drift),
-        Ok(_) => bad(format!("must be between -{MOST}ppm and {MOST}ppm")),
+        Ok(drift) if (-MAX..=MAX).contains(&drift) => Ok(drift),
+        Ok(_) => bad(format!("must be between -{MAX}ppm and {MAX}ppm")),
         Err(_) => bad("not an integer"),
     }
 }
@@ -181,7 +181,7 @@ pub fn drift(text: &str) -> Result<i32, BadUnit> {
 ///
 /// # Errors
 /// Fails if the percentage is malformed or exceeds 100%.
-pub fn per_mille(text: &str) -> Result<u16, BadUnit> {
+pub fn per_mille(text: &str) -> Result<u16, InvalidValue> {
     let Some(number) = text.strip_suffix('%') else {
         return bad_hint("missing `%`", "write a percentage, such as `10%` or `0.5%`");
     };
@@ -197,11 +197,11 @@ pub fn per_mille(text: &str) -> Result<u16, BadUnit> {
 ///
 /// # Errors
 /// Fails if the text is not an integer or is out of range.
-pub fn count(text: &str, least: u64, most: u64) -> Result<u64, BadUnit> {
+pub fn count(text: &str, min: u64, max: u64) -> Result<u64, InvalidValue> {
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     match text.parse::<u64>() {
-        Ok(number) if (least..=most).contains(&number) => Ok(number),
-        _ if digits => bad(format!("must be between {least} and {most}")),
+        Ok(number) if (min..=max).contains(&number) => Ok(number),
+        _ if digits => bad(format!("must be between {min} and {max}")),
         _ => bad("not an integer"),
     }
 }
@@ -211,7 +211,7 @@ pub fn count(text: &str, least: u64, most: u64) -> Result<u64, BadUnit> {
 ///
 /// # Errors
 /// Fails if the time is invalid or is before `start`.
-pub fn instant(text: &str, start: Wall) -> Result<Time, BadUnit> {
+pub fn instant(text: &str, start: Wall) -> Result<Time, InvalidValue> {
     if let Some(offset) = text.strip_prefix('+') {
         return duration(offset).map(|span| Time::ZERO + span);
     }
@@ -239,7 +239,7 @@ pub fn instant(text: &str, start: Wall) -> Result<Time, BadUnit> {
 ///
 /// # Errors
 /// Fails if the date is invalid or outside the supported range.
-pub fn date(text: &str) -> Result<Wall, BadUnit> {
+pub fn date(text: &str) -> Result<Wall, InvalidValue> {
     let stamp = if let Ok(stamp) = text.parse::<jiff::Timestamp>() {
         Some(stamp)
     } else {
@@ -255,7 +255,7 @@ pub fn date(text: &str) -> Result<Wall, BadUnit> {
         };
     };
     match u64::try_from(stamp.as_microsecond()).map(Wall) {
-        Ok(wall) if can_be_lived_in(wall) => Ok(wall),
+        Ok(wall) if is_supported_date(wall) => Ok(wall),
         _ => out_of_range(),
     }
 }
@@ -264,7 +264,7 @@ pub fn date(text: &str) -> Result<Wall, BadUnit> {
 ///
 /// # Errors
 /// Fails if the address is malformed, unspecified, multicast or broadcast.
-pub fn address(text: &str) -> Result<IpAddr, BadUnit> {
+pub fn address(text: &str) -> Result<IpAddr, InvalidValue> {
     const EXAMPLES: &str = "use an address such as 127.0.0.1 or 10.0.0.7";
     let Ok(ip) = text.parse::<IpAddr>() else { return bad_hint("invalid IP address", EXAMPLES) };
     let is_broadcast = ip == IpAddr::V4(Ipv4Addr::BROADCAST);
@@ -277,7 +277,7 @@ pub fn address(text: &str) -> Result<IpAddr, BadUnit> {
 /// Returns true if the bus protocol can represent this date. A timestamp of 0 means "never", and
 /// gossip stores seconds in 32 bits (§0.3.3).
 #[must_use]
-pub fn can_be_lived_in(wall: Wall) -> bool {
+pub fn is_supported_date(wall: Wall) -> bool {
     const FIRST: i64 = 86_400;
     const LAST: i64 = 4_102_444_800;
     (FIRST..LAST).contains(&wall.secs())
@@ -302,7 +302,7 @@ pub fn human(span: Span) -> String {
 
 /// Formats a count with a singular or plural noun, such as `1 step` or `2 steps`.
 #[must_use]
-pub fn several(count: usize, what: &str) -> String {
+pub fn plural(count: usize, what: &str) -> String {
     format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
 
@@ -320,7 +320,7 @@ fn is_decimal(number: &str) -> bool {
 }
 
 /// Multiplies a decimal number by `scale`, and fails if the result is not an integer.
-fn scaled(number: &str, scale: u64) -> Result<u64, BadUnit> {
+fn scaled(number: &str, scale: u64) -> Result<u64, InvalidValue> {
     if !is_decimal(number) {
         return bad(format!("`{number}` is not a number"));
     }
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_duration_says_why() {
+    fn invalid_durations_are_explained() {
         let problem = |text| duration(text).unwrap_err().problem;
         assert_eq!(problem("1ms..2ms"), "a range is not allowed here");
         assert_eq!(problem("5"), "missing unit");
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_run_from_short_to_long() {
+    fn ranges_must_be_ascending() {
         let range = SpanRange { low: Span(200), high: Span(1_000) };
         assert_eq!(span_range("200us..1ms"), Ok(range));
         assert_eq!(span_range("5ms").unwrap().low, Span(5_000));
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_are_per_mille() {
+    fn percentages_parse_as_per_mille() {
         assert_eq!(per_mille("10%"), Ok(100));
         assert_eq!(per_mille("0.5%"), Ok(5));
         assert_eq!(per_mille("100%"), Ok(1_000));
@@ -429,15 +429,15 @@ mod tests {
     }
 
     #[test]
-    fn people_read_round_numbers() {
-        let said = [0, 250, 3_500, 5_000_000, 3_157_400, 120_000_000, 7_200_000_000, 90_000_000]
+    fn durations_are_formatted_for_display() {
+        let formatted = [0, 250, 3_500, 5_000_000, 3_157_400, 120_000_000, 7_200_000_000, 90_000_000]
             .map(|us| human(Span(us)));
-        assert_eq!(said, ["0s", "250us", "3ms", "5s", "3.157s", "2m", "2h", "90s"]);
+        assert_eq!(formatted, ["0s", "250us", "3ms", "5s", "3.157s", "2m", "2h", "90s"]);
     }
 
     proptest! {
         #[test]
-        fn every_span_reads_back_as_it_prints(us in any::<u64>()) {
+        fn displayed_spans_round_trip(us in any::<u64>()) {
             prop_assert_eq!(duration(&Span(us).to_string()), Ok(Span(us)));
         }
 

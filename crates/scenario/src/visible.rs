@@ -13,7 +13,7 @@ pub struct Visible<'t>(pub &'t str);
 impl fmt::Display for Visible<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = self.0;
-        while let Some((at, c)) = first_obeyed(rest) {
+        while let Some((at, c)) = first_control(rest) {
             f.write_str(&rest[..at])?;
             match u32::from(c) {
                 byte @ 0..=0xff => write!(f, "\\x{byte:02x}")?,
@@ -28,7 +28,7 @@ impl fmt::Display for Visible<'_> {
 /// Prepares text for an error message by escaping control characters and truncating very long
 /// words.
 #[must_use]
-pub fn cited(text: &str) -> String {
+pub fn sanitised(text: &str) -> String {
     /// No realistic name, path or step has this many characters without a space.
     const WORD_MAX: usize = 300;
     const SHOWN: usize = 60;
@@ -44,13 +44,13 @@ pub fn cited(text: &str) -> String {
 
 /// Returns the first control character in `text` and its offset.
 #[must_use]
-pub fn first_obeyed(text: &str) -> Option<(usize, char)> {
-    text.char_indices().find(|&(at, c)| is_obeyed(c, &text[at + c.len_utf8()..]))
+pub fn first_control(text: &str) -> Option<(usize, char)> {
+    text.char_indices().find(|&(at, c)| is_terminal_control(c, &text[at + c.len_utf8()..]))
 }
 
 /// Returns true if a terminal would interpret `c` instead of displaying it. A carriage return is
 /// allowed at the end of a line, since Redis replies use CRLF.
-fn is_obeyed(c: char, rest: &str) -> bool {
+fn is_terminal_control(c: char, rest: &str) -> bool {
     match c {
         '\n' | '\t' => false,
         '\r' => !(rest.is_empty() || rest.starts_with('\n')),
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_terminal_would_obey_is_shown() {
+    fn control_characters_are_escaped() {
         assert_eq!(visible("\u{1b}[31mred\u{7}"), r"\x1b[31mred\x07");
         assert_eq!(visible("\u{9b}31m \u{7f} \0"), r"\x9b31m \x7f \x00");
         assert_eq!(visible("a\u{202e}b"), r"a\u202eb");
@@ -77,16 +77,16 @@ mod tests {
     }
 
     #[test]
-    fn a_word_that_is_too_long_to_read_is_cut_short_where_it_is_cited() {
+    fn very_long_words_are_truncated() {
         let long = "ü".repeat(100_000);
-        let shown = cited(&format!("cannot read {long}: no such file\u{7}"));
+        let shown = sanitised(&format!("cannot read {long}: no such file\u{7}"));
         assert_eq!(shown, format!("cannot read {}… no such file\\x07", "ü".repeat(60)));
         let names = "7000, ".repeat(1_000);
-        assert_eq!(cited(&names), names, "a long list of short words is not truncated");
+        assert_eq!(sanitised(&names), names, "a long list of short words is not truncated");
     }
 
     #[test]
-    fn everything_else_is_as_it_was() {
+    fn printable_text_is_unchanged() {
         for text in ["", "a b\tc\n", "cluster_state:ok\r\nx\r", "Größe → 👩‍🚀 №", r"\x1b"]
         {
             assert_eq!(visible(text), text);

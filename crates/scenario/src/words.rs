@@ -5,15 +5,15 @@ mod groups;
 mod line;
 mod ranges;
 
-pub use counted::Counted;
+pub use counted::ArgTemplate;
 pub use line::{Line, Word};
 pub use ranges::expand;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::{NoNode, Roster};
-use crate::source::Bytes;
+use crate::roster::{NodeLookupError, Roster};
+use crate::source::ByteSpan;
 use crate::suggest;
-use crate::units::BadUnit;
+use crate::units::InvalidValue;
 use sim_engine::network::NodeNo;
 
 /// A cursor over the words of a line. All of its errors have a source span.
@@ -142,7 +142,7 @@ impl<'a> Cursor<'a> {
     pub fn value<T>(
         &mut self,
         what: &str,
-        read: impl FnOnce(&str) -> Result<T, BadUnit>,
+        read: impl FnOnce(&str) -> Result<T, InvalidValue>,
     ) -> Result<T, Diagnostic> {
         let word = self.take(what)?;
         read(&word.text).map_err(|error| bad_value(what, &word.text, word.span.clone(), error))
@@ -176,7 +176,7 @@ impl<'a> Cursor<'a> {
 
     /// Returns the span of the most recently consumed word.
     #[must_use]
-    pub fn last_span(&self) -> Bytes {
+    pub fn last_span(&self) -> ByteSpan {
         let word = self.next.checked_sub(1).and_then(|last| self.words.get(last));
         word.map_or_else(|| self.line.whole(), |word| word.span.clone())
     }
@@ -211,7 +211,7 @@ pub fn unknown<T>(word: &Word, what: &str, choices: &[(&str, T)]) -> Diagnostic 
 }
 
 /// Converts a value error to a diagnostic. `what` describes the expected value.
-pub fn bad_value(what: &str, text: &str, span: Bytes, error: BadUnit) -> Diagnostic {
+pub fn bad_value(what: &str, text: &str, span: ByteSpan, error: InvalidValue) -> Diagnostic {
     Diagnostic::new(format!("expected {what}, found `{text}`"), span, error.problem)
         .maybe_hint(error.hint)
 }
@@ -234,8 +234,8 @@ pub fn node(word: &Word, roster: &Roster) -> Result<NodeNo, Diagnostic> {
             false => Some(suggest::node_hint(&word.text, &names)),
         };
         let (message, label) = match why {
-            NoNode::Unknown => (format!("unknown node `{}`", word.text), "not defined in this scenario"),
-            NoNode::Ambiguous => {
+            NodeLookupError::Unknown => (format!("unknown node `{}`", word.text), "not defined in this scenario"),
+            NodeLookupError::Ambiguous => {
                 (format!("more than one node has port {}", word.text), "expected `ADDRESS:PORT`")
             }
         };

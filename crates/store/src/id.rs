@@ -92,7 +92,7 @@ impl NodeId {
     /// Derives the ID of the shard that this node created. The bytes are reversed so that the two
     /// IDs differ.
     #[must_use]
-    pub fn of_its_shard(mut self) -> NodeId {
+    pub fn to_shard_id(mut self) -> NodeId {
         self.0.reverse();
         self
     }
@@ -279,7 +279,7 @@ mod tests {
     use crate::rng::{Purpose, Seed};
 
     #[test]
-    fn an_id_survives_printing_and_parsing() {
+    fn id_round_trips_through_text() {
         let id = NodeId::random(&mut Seed(1).stream(Purpose::Identity, 0, 0));
         assert_eq!(id.to_string().parse(), Ok(id));
         assert_eq!(id.to_string().len(), 40);
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ip_is_written_as_the_standard_library_writes_it() {
+    fn ip_text_matches_display() {
         for text in ["0.0.0.0", "127.0.0.1", "10.99.100.255", "::1", ""] {
             let endpoint = Endpoint { ip: text.parse().ok(), port: 7000, cport: 17000, pport: 0 };
             assert_eq!(endpoint.ip_text(), text);

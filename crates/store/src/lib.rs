@@ -3,6 +3,7 @@
 //! This crate has no dependency on the cluster, the network or the clock.
 
 pub mod commands;
+mod compat;
 pub mod id;
 pub mod keys;
 pub mod resp;

@@ -73,20 +73,20 @@ impl Seed {
 
     /// Returns the noise function for `purpose` and `subject`.
     #[must_use]
-    pub fn wander(self, purpose: Purpose, subject: u64) -> Wander {
-        self.wanders(purpose).about(subject)
+    pub fn wander(self, purpose: Purpose, subject: u64) -> SmoothNoise {
+        self.wanders(purpose).for_subject(subject)
     }
 
     /// Returns the family of noise functions for `purpose`.
     #[must_use]
-    pub const fn wanders(self, purpose: Purpose) -> Wanders {
-        Wanders(stir(self.0, purpose as u64))
+    pub const fn wanders(self, purpose: Purpose) -> NoiseFamily {
+        NoiseFamily(combine(self.0, purpose as u64))
     }
 
     /// Like [`Seed::stream`], but returns a generator with only eight bytes of state.
     #[must_use]
     pub fn small_stream(self, purpose: Purpose, subject: u64, incarnation: u64) -> SmallStream {
-        SmallStream(stir(stir(stir(self.0, purpose as u64), subject), incarnation))
+        SmallStream(combine(combine(combine(self.0, purpose as u64), subject), incarnation))
     }
 }
 
@@ -101,19 +101,19 @@ const fn mix(mut word: u64) -> u64 {
 }
 
 /// Mixes `word` into a hash state.
-const fn stir(state: u64, word: u64) -> u64 {
+const fn combine(state: u64, word: u64) -> u64 {
     mix(state ^ mix(word.wrapping_add(GOLDEN)))
 }
 
 /// A family of noise functions, one per subject.
 #[derive(Debug, Clone, Copy)]
-pub struct Wanders(u64);
+pub struct NoiseFamily(u64);
 
-impl Wanders {
+impl NoiseFamily {
     #[inline]
     #[must_use]
-    pub const fn about(self, subject: u64) -> Wander {
-        Wander(stir(stir(self.0, subject), 0))
+    pub const fn for_subject(self, subject: u64) -> SmoothNoise {
+        SmoothNoise(combine(combine(self.0, subject), 0))
     }
 }
 
@@ -121,9 +121,9 @@ impl Wanders {
 ///
 /// The value never decreases faster than time advances, so delayed packets are never reordered.
 #[derive(Debug, Clone, Copy)]
-pub struct Wander(u64);
+pub struct SmoothNoise(u64);
 
-impl Wander {
+impl SmoothNoise {
     /// Returns the value at `now` in `low..=high`, interpolating linearly between random points.
     #[inline]
     #[must_use]
@@ -139,20 +139,20 @@ impl Wander {
         // No factor exceeds 2^32, so nothing wraps. This runs for every TCP segment, and wrapping
         // operations avoid the cost of overflow checks.
         let length = 1u64.wrapping_shl(bits);
-        let (way, gone) = (now.0.wrapping_shr(bits), now.0 & length.wrapping_sub(1));
-        let value = |way: u64| {
-            let word = mix(self.0.wrapping_add(way.wrapping_mul(GOLDEN)));
+        let (interval, elapsed) = (now.0.wrapping_shr(bits), now.0 & length.wrapping_sub(1));
+        let value = |interval: u64| {
+            let word = mix(self.0.wrapping_add(interval.wrapping_mul(GOLDEN)));
             (word >> 32).wrapping_mul(width + 1) >> 32
         };
-        let (from, to) = (value(way), value(way.wrapping_add(1)));
-        let sum = from.wrapping_mul(length.wrapping_sub(gone)).wrapping_add(to.wrapping_mul(gone));
+        let (from, to) = (value(interval), value(interval.wrapping_add(1)));
+        let sum = from.wrapping_mul(length.wrapping_sub(elapsed)).wrapping_add(to.wrapping_mul(elapsed));
         Span(low.0 + sum.wrapping_shr(bits))
     }
 
     /// Returns an independent stream for random decisions made at time `now`.
     #[inline]
     #[must_use]
-    pub fn draws(self, now: Time) -> SmallStream {
+    pub fn stream_at(self, now: Time) -> SmallStream {
         SmallStream(mix(self.0 ^ now.0.wrapping_mul(GOLDEN)))
     }
 }
@@ -193,23 +193,23 @@ impl SmallStream {
 
 /// Four xorshift128+ generators that run in parallel using SIMD.
 #[derive(Debug, Clone)]
-pub struct Dice {
+pub struct SimdRng {
     older: [u64x2; 2],
     newer: [u64x2; 2],
 }
 
-impl Dice {
+impl SimdRng {
     /// Seeds the generators from `stream`.
     #[inline]
-    pub fn new(stream: &mut SmallStream) -> Dice {
+    pub fn new(stream: &mut SmallStream) -> SimdRng {
         // xorshift requires a non-zero state.
         let mut words = || u64x2::new([stream.bits() | 1, stream.bits() | 1]);
-        Dice { older: [words(), words()], newer: [words(), words()] }
+        SimdRng { older: [words(), words()], newer: [words(), words()] }
     }
 
     /// Returns sixteen random `i16` values.
     #[inline]
-    pub fn throw(&mut self) -> [i16x8; 2] {
+    pub fn next_batch(&mut self) -> [i16x8; 2] {
         [0, 1].map(|at| {
             let (mut old, new) = (self.older[at], self.newer[at]);
             old ^= old << 23_u64;
@@ -269,7 +269,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn streams_with_another_address_are_independent() {
+    fn streams_with_different_keys_differ() {
         let seed = Seed(7);
         let mut first: Vec<u64> = [
             seed.stream(Purpose::Gossip, 1, 0),
@@ -287,14 +287,14 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_repeats_itself() {
+    fn streams_are_deterministic() {
         let mut a = Seed(7).stream(Purpose::Loop, 3, 2);
         let mut b = Seed(7).stream(Purpose::Loop, 3, 2);
         assert!((0..100).all(|_| a.bits() == b.bits()));
     }
 
     #[test]
-    fn a_burst_takes_one_word_of_its_stream() {
+    fn burst_consumes_one_word() {
         let (mut a, mut b) =
             (Seed(7).stream(Purpose::Loop, 3, 2), Seed(7).stream(Purpose::Loop, 3, 2));
         let (mut burst, word) = (a.burst(), b.bits());
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_wanders_stays_within_its_bounds_and_keeps_the_order_of_what_it_delays() {
+    fn noise_is_bounded_and_preserves_order() {
         let delay = Seed(7).wander(Purpose::Latency, 3);
         for (low, high) in [(200, 1_000), (0, 1), (5, 5), (50_000, 80_000), (0, u64::MAX)] {
             let (low, high) = (Span(low), Span(high));
@@ -334,14 +334,14 @@ mod tests {
         let sum: u64 =
             (0..10_000).map(|at| delay.at(Time(at * 999), Span(200), Span(1_000)).0).sum();
         assert!(sum.abs_diff(600 * 10_000) < 50_000, "{sum}");
-        assert_ne!(delay.draws(Time(1)).bits(), delay.draws(Time(2)).bits());
+        assert_ne!(delay.stream_at(Time(1)).bits(), delay.stream_at(Time(2)).bits());
     }
 
     #[test]
-    fn dice_fall_evenly_and_each_for_itself() {
-        let mut dice = Dice::new(&mut Seed(7).small_stream(Purpose::Gossip, 0, 0));
+    fn simd_lanes_are_uniform_and_independent() {
+        let mut dice = SimdRng::new(&mut Seed(7).small_stream(Purpose::Gossip, 0, 0));
         let throws: Vec<[i16; 8]> =
-            (0..4_000).flat_map(|_| dice.throw()).map(|half| half.to_array()).collect();
+            (0..4_000).flat_map(|_| dice.next_batch()).map(|half| half.to_array()).collect();
         for bound in [-30_000_i16, 0, 20_000] {
             let expected = (i32::from(bound) + 32_768) as usize * 8_000 / 65_536;
             for at in 0..8 {
@@ -349,16 +349,16 @@ mod tests {
                 assert!(below.abs_diff(expected) < 250, "{below} instead of {expected}");
             }
         }
-        let alike = |left: usize, right: usize| {
+        let same_sign = |left: usize, right: usize| {
             throws.iter().filter(|throw| (throw[left] < 0) == (throw[right] < 0)).count()
         };
         for (left, right) in [(0, 1), (0, 4), (3, 7), (5, 6)] {
-            assert!(alike(left, right).abs_diff(4_000) < 250);
+            assert!(same_sign(left, right).abs_diff(4_000) < 250);
         }
     }
 
     #[test]
-    fn bounds_are_kept() {
+    fn values_stay_within_bounds() {
         let mut stream = Seed(1).stream(Purpose::Latency, 0, 0);
         for _ in 0..1_000 {
             assert!(stream.below(5) < 5);

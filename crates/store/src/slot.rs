@@ -50,7 +50,7 @@ impl Slot {
 /// Splits the slots into one range per master, using the same 32-bit float arithmetic as
 /// `redis-cli --cluster create` (cli §5.3). With more masters than slots, the ranges extend past
 /// the last slot.
-pub fn deal(masters: usize) -> impl Iterator<Item = RangeInclusive<i32>> {
+pub fn split_evenly(masters: usize) -> impl Iterator<Item = RangeInclusive<i32>> {
     let step = f32::from(SLOTS) / masters as f32;
     let (mut cursor, mut first) = (0.0_f32, 0);
     (1..=masters).map(move |nth| {
@@ -180,13 +180,13 @@ impl SlotSet {
     }
 
     /// Adds all slots in `other`.
-    pub fn unite(&mut self, other: &SlotSet) {
-        self.words.iter_mut().zip(&other.words).for_each(|(mine, theirs)| *mine |= theirs);
+    pub fn union_with(&mut self, other: &SlotSet) {
+        self.words.iter_mut().zip(&other.words).for_each(|(word, other_word)| *word |= other_word);
     }
 
     /// Removes all slots in `other`.
     pub fn subtract(&mut self, other: &SlotSet) {
-        self.words.iter_mut().zip(&other.words).for_each(|(mine, theirs)| *mine &= !theirs);
+        self.words.iter_mut().zip(&other.words).for_each(|(word, other_word)| *word &= !other_word);
     }
 
     /// Returns the slots that are in `self` but not in `other`.
@@ -246,18 +246,18 @@ mod tests {
     }
 
     #[test]
-    fn slots_are_dealt_as_redis_cli_deals_them_cli_5_3() {
-        let dealt = |masters| deal(masters).collect::<Vec<_>>();
-        assert_eq!(dealt(3), [0..=5_460, 5_461..=10_922, 10_923..=16_383]);
-        assert_eq!(dealt(1), [0..=16_383]);
+    fn slot_split_matches_redis_cli_cli_5_3() {
+        let ranges = |masters| split_evenly(masters).collect::<Vec<_>>();
+        assert_eq!(ranges(3), [0..=5_460, 5_461..=10_922, 10_923..=16_383]);
+        assert_eq!(ranges(1), [0..=16_383]);
         let seven = [0, 2_341, 4_681, 7_022, 9_362, 11_703, 14_043, 16_384];
-        assert!(dealt(7).into_iter().eq(seven.windows(2).map(|pair| pair[0]..=pair[1] - 1)));
-        assert_eq!(dealt(16_385).pop(), Some(16_384..=16_384), "the last range is out of bounds");
-        assert_eq!(dealt(0), []);
+        assert!(ranges(7).into_iter().eq(seven.windows(2).map(|pair| pair[0]..=pair[1] - 1)));
+        assert_eq!(ranges(16_385).pop(), Some(16_384..=16_384), "the last range is out of bounds");
+        assert_eq!(ranges(0), []);
     }
 
     #[test]
-    fn only_a_closed_and_filled_tag_is_hashed_alone_9_12() {
+    fn hash_tag_must_be_closed_and_non_empty_9_12() {
         assert_eq!(hash_tag(b"{user}.name"), b"user");
         assert_eq!(hash_tag(b"a{b}{c}"), b"b");
         assert_eq!(hash_tag(b"{}x"), b"{}x");
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_go_across_words_and_to_both_ends() {
+    fn runs_span_word_boundaries() {
         let runs = |numbers: &[std::ops::RangeInclusive<u16>]| {
             let set: SlotSet = numbers.iter().cloned().flatten().filter_map(Slot::new).collect();
             set.runs().map(|(first, last)| first.0..=last.0).collect::<Vec<_>>()
@@ -290,13 +290,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn sets_are_united_and_subtracted(
+        fn union_and_difference_match_btreeset(
             one in prop::collection::btree_set(0..SLOTS, 0..200),
             other in prop::collection::btree_set(0..SLOTS, 0..200),
         ) {
             let set = |numbers: &BTreeSet<u16>| numbers.iter().filter_map(|&n| Slot::new(n)).collect::<SlotSet>();
             let (mut both, mut rest) = (set(&one), set(&one));
-            both.unite(&set(&other));
+            both.union_with(&set(&other));
             rest.subtract(&set(&other));
             prop_assert!(both == set(&(&one | &other)));
             prop_assert!(rest == set(&(&one - &other)));

@@ -1,6 +1,7 @@
 //! The analysis tools behind `sim fuzz`, `sim whatif`, `sim diagnose` and `sim verify`. Each works
 //! by running many simulations.
 
+mod compat;
 pub mod diagnosis;
 pub mod fuzz;
 #[cfg(all(feature = "servers", unix))]

@@ -233,12 +233,12 @@ mod tests {
     use sim_store::rules::Version;
 
     #[test]
-    fn the_arguments_are_well_formed() {
+    fn arguments_are_well_formed() {
         super::CliArgs::command().debug_assert();
     }
 
     #[test]
-    fn the_version_names_the_first_and_last_servers_that_nodes_can_be() {
+    fn version_text_names_oldest_and_newest_releases() {
         for (name, version) in Version::ALL {
             let (major, minor, _) = version.release().number();
             let is_outer = !matches!(name, "redis-7.0" | "redis-7.2" | "redis-8.2");

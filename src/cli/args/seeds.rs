@@ -77,7 +77,7 @@ pub(in crate::cli) enum FuzzAction {
 pub(in crate::cli) struct SearchArgs {
     /// Use the cluster, settings and workloads of this scenario, and generate only the faults.
     #[arg(value_name = "SCENARIO")]
-    pub(in crate::cli) ground: Option<PathBuf>,
+    pub(in crate::cli) scenario: Option<PathBuf>,
 
     /// The profile that generates the test cases: `default`, `partitions`, or a file (see `sim man fuzz`).
     #[arg(long, value_name = "PROFILE", default_value = "default")]

@@ -1,6 +1,6 @@
 //! `sim fuzz`: searches for fault schedules that violate an invariant, and shrinks them.
 
-mod folder;
+mod directory;
 mod part;
 #[cfg(unix)]
 mod real;
@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use crate::cli::args::{FuzzAction, FuzzArgs, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::fuzz::folder::{CampaignState, Folder};
-use crate::cli::fuzz::part::SeedShare;
+use crate::cli::fuzz::directory::{CampaignState, CampaignDir};
+use crate::cli::fuzz::part::SeedShard;
 use crate::cli::fuzz::search::{CampaignRun, Limits};
 use crate::cli::fuzz::seeds::{GAPS_MAX, Gap};
 use crate::cli::load;
@@ -30,11 +30,11 @@ use sim_tools::fuzz::campaign::{Campaign, Finding};
 use sim_tools::fuzz::cause::RuleChange;
 use sim_tools::fuzz::kind::FaultKind;
 use sim_tools::fuzz::profile::{Profile, VariedSetting};
-use sim_tools::fuzz::{Ground, Signature, shrink, trial};
+use sim_tools::fuzz::{BaseScenario, Signature, shrink, trial};
 use sim_tools::report::fuzz::{FuzzReport, effects, page, replay};
 
 /// The number of test cases to run if neither `--seeds` nor `--for` is given.
-const PLANS: u64 = 10_000;
+const DEFAULT_CASES: u64 = 10_000;
 /// The default number of test cases for `--with-each`, which reruns each one for every rule.
 const WITH_EACH: u64 = 200;
 /// The exit code for a campaign with untried seeds, or one that ran out of time while shrinking.
@@ -61,14 +61,14 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     let campaign = campaign(args)?;
     if let Some(seed) = args.show {
         out.write_all(replay::text(&campaign.plan(Seed(seed))).as_bytes())?;
-        return Ok(ExitStatus::Fine);
+        return Ok(ExitStatus::Success);
     }
     if args.with_each {
         return with_each(&campaign, args, out);
     }
     #[cfg(unix)]
     let servers = real::servers(args)?;
-    let part = SeedShare::of(args.shard.as_deref(), variable)?;
+    let part = SeedShard::of(args.shard.as_deref(), variable)?;
     let first = args.seeds.map_or(0, |seeds| seeds.first().0);
     let time = args.time.as_deref().map(|text| {
         units::positive(text).map(|span| Duration::from_micros(span.as_micros())).map_err(|error| {
@@ -81,29 +81,29 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         last: match (args.seeds, &args.time) {
             (Some(seeds), _) => seeds.last().0,
             (None, Some(_)) => u64::MAX,
-            (None, None) => PLANS - 1,
+            (None, None) => DEFAULT_CASES - 1,
         },
     };
     let signals = Signals::watch();
     let new = CampaignState::new(part, first, limits.time.is_none().then_some(limits.last));
-    let (folder, state) = match &args.out {
-        Some(path) => Folder::open(path, &campaign, new)?,
+    let (dir, state) = match &args.out {
+        Some(path) => CampaignDir::open(path, &campaign, new)?,
         None => (None, new),
     };
-    let mut run = CampaignRun { campaign, state, folder, jobs: jobs::pool(&args.jobs)?, signals };
-    let (findings, broken) = run.search(&limits, err)?;
-    let outcome = report(&run.state, &findings, run.folder.as_ref(), out)?;
+    let mut run = CampaignRun { campaign, state, dir, jobs: jobs::pool(&args.jobs)?, signals };
+    let (findings, interruption) = run.search(&limits, err)?;
+    let outcome = report(&run.state, &findings, run.dir.as_ref(), out)?;
     #[cfg(unix)]
-    if let Some(folder) = run.folder.as_ref().filter(|_| !servers.is_empty()) {
+    if let Some(folder) = run.dir.as_ref().filter(|_| !servers.is_empty()) {
         out.flush()?;
         match run.signals.release() {
             None => real::try_all(&servers, &findings, folder, out)?,
-            Some(signal) if broken.is_none() => return Err(CliError::Ended(signal.exit_code())),
+            Some(signal) if interruption.is_none() => return Err(CliError::ChildExited(signal.exit_code())),
             Some(_) => {}
         }
     }
-    match broken {
-        Some(broken) => Err(broken.error(run.folder.is_some(), outcome)),
+    match interruption {
+        Some(interruption) => Err(interruption.error(run.dir.is_some(), outcome)),
         None => Ok(outcome),
     }
 }
@@ -115,7 +115,7 @@ fn with_each(campaign: &Campaign, args: &SearchArgs, out: &mut dyn io::Write) ->
     let effects =
         jobs::pool(&args.jobs)?.install(|| campaign.effects(&seeds)).map_err(CliError::Rejected)?;
     effects::write(&effects, out)?;
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 /// Reads an environment variable. The value only selects seeds and never affects a simulation.
@@ -124,9 +124,9 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-/// Returns true if the campaign in `folder` was started with the first release's default profile.
-fn is_older(folder: &Path) -> bool {
-    folder::profile(folder).is_some_and(|mut profile| {
+/// Returns true if the campaign in `dir` was started with the first release's default profile.
+fn uses_first_default(dir: &Path) -> bool {
+    directory::profile(dir).is_some_and(|mut profile| {
         profile.version = None;
         profile == Profile::first_default()
     })
@@ -135,7 +135,7 @@ fn is_older(folder: &Path) -> bool {
 /// Builds the campaign's profile and base scenario from the command-line arguments.
 fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     let mut profile = match Profile::named(&args.profile) {
-        Some(_) if args.profile == "default" && args.out.as_deref().is_some_and(is_older) => {
+        Some(_) if args.profile == "default" && args.out.as_deref().is_some_and(uses_first_default) => {
             Profile::first_default()
         }
         Some(profile) => profile,
@@ -152,32 +152,32 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     if let Some(name) = &args.version {
         profile.version = Some(versions::named(name)?.0);
     }
-    let ground = args.ground.as_ref().map(|path| {
+    let base = args.scenario.as_ref().map(|path| {
         let file = load::parse(path)?;
-        Ground::of(file).map_err(|error| {
+        BaseScenario::of(file).map_err(|error| {
             let message = format!("cannot use {} as the base scenario for fuzzing", load::name(path));
             CliError::Usage(message, error.to_string())
         })
     });
-    let mut campaign = Campaign { profile, ground: ground.transpose()? };
+    let mut campaign = Campaign { profile, ground: base.transpose()? };
     if args.without.is_some() {
-        end_known_weaknesses(&mut campaign)?;
+        enable_known_fixes(&mut campaign)?;
     }
     Ok(campaign)
 }
 
 /// Enables the fixes for all known weaknesses, except for rules that are explicitly overridden, and
 /// turns on AOF persistence.
-fn end_known_weaknesses(campaign: &mut Campaign) -> CliResult<()> {
+fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
     // An upgrade would discard the rule overrides.
     campaign.profile.set_weight(FaultKind::Upgrade, 0);
     // The effective rules depend on the version, the profile and the scenario, so read them from a
     // generated test case.
     let plan = trial::load(&campaign.plan(Seed(0))).map_err(CliError::Rejected)?;
     let version = plan.nodes.first().map_or_else(Version::default, |node| node.config.version);
-    let is_said = |change: &RuleChange| version.changes().any(|(rule, _)| rule == change.rule);
-    let remedies = RuleChange::remedies(version).into_iter().filter(|change| !is_said(change));
-    campaign.profile.rules.extend(remedies);
+    let is_overridden = |change: &RuleChange| version.changes().any(|(rule, _)| rule == change.rule);
+    let fixes = RuleChange::fixes(version).into_iter().filter(|change| !is_overridden(change));
+    campaign.profile.rules.extend(fixes);
     // No protocol fix can help a master that restarts without its data while no replica can be
     // elected.
     for (name, value) in [("appendonly", "yes"), ("appendfsync", "always")] {
@@ -190,25 +190,25 @@ fn end_known_weaknesses(campaign: &mut Campaign) -> CliResult<()> {
 fn report(
     state: &CampaignState,
     findings: &[Finding],
-    folder: Option<&Folder>,
+    dir: Option<&CampaignDir>,
     out: &mut dyn io::Write,
 ) -> CliResult {
     let report = FuzzReport { tally: &state.tally, findings };
-    report.write(folder.map(Folder::findings).as_deref(), out)?;
-    Ok(report.worst_new().map_or(ExitStatus::Fine, ExitStatus::from))
+    report.write(dir.map(CampaignDir::findings).as_deref(), out)?;
+    Ok(report.worst_new().map_or(ExitStatus::Success, ExitStatus::from))
 }
 
 /// Runs `sim fuzz merge`.
 fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
-    let (campaign, state) = folder::merged(&args.from)?;
-    let folder = args.out.as_ref().map(|path| Folder::create(path, &campaign)).transpose()?;
+    let (campaign, state) = directory::merged(&args.from)?;
+    let dir = args.out.as_ref().map(|path| CampaignDir::create(path, &campaign)).transpose()?;
     let jobs = jobs::pool(&args.jobs)?;
-    let mut search = CampaignRun { campaign, state, folder, jobs, signals: Signals::watch() };
-    let (findings, cuts) = search.cut_down(None)?;
-    let outcome = report(&search.state, &findings, search.folder.as_ref(), out)?;
+    let mut search = CampaignRun { campaign, state, dir, jobs, signals: Signals::watch() };
+    let (findings, cuts) = search.shrink_failures(None)?;
+    let outcome = report(&search.state, &findings, search.dir.as_ref(), out)?;
     let gaps = search.state.gaps();
     match cuts {
-        Some(broken) => Err(broken.error(false, outcome)),
+        Some(interruption) => Err(interruption.error(false, outcome)),
         None if gaps.is_empty() => Ok(outcome),
         None => Err(incomplete(&gaps)),
     }
@@ -216,26 +216,26 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
 
 /// Runs `sim fuzz report`.
 fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
-    let (campaign, mut state) = folder::merged(std::slice::from_ref(&args.from))?;
+    let (campaign, mut state) = directory::merged(std::slice::from_ref(&args.from))?;
     let path = args.output.clone().unwrap_or_else(|| args.from.join("report.html"));
     let output = OutputFile::at(&path, REPORTS)?;
-    state.begin_cutting();
-    let is_whole = Cell::new(true);
+    state.begin_shrinking();
+    let is_complete = Cell::new(true);
     let findings = campaign.findings(&state.tally, &mut state.cut, || {
-        is_whole.set(false);
+        is_complete.set(false);
         false
     });
     let text = page::page(&state.tally, &findings);
     output.write(|file| file.write_all(text.as_bytes()))?;
     writeln!(out, "{}", path.display())?;
-    if !is_whole.get() {
+    if !is_complete.get() {
         writeln!(
             out,
             "the report is incomplete because some failures have not been shrunk; rerun the \
                 campaign to finish"
         )?;
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
 /// Returns the error for a merge in which some shards are missing or unfinished.
@@ -263,10 +263,10 @@ fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
     };
     // If the violation does not depend on the injected defects, shrink without them.
     let shrunk = jobs::pool(&args.jobs)?.install(|| {
-        let sound = || shrink::shrink(&trial::without_defects(&file)?, target);
-        shrink::shrink(&file, target).or_else(sound)
+        let without_defects = || shrink::shrink(&trial::without_defects(&file)?, target);
+        shrink::shrink(&file, target).or_else(without_defects)
     });
     let file = shrunk.map_or(file, |shrunk| shrunk.file);
-    out.write_all(replay::told(&file, target).as_bytes())?;
-    Ok(ExitStatus::Fine)
+    out.write_all(replay::annotated(&file, target).as_bytes())?;
+    Ok(ExitStatus::Success)
 }

@@ -5,48 +5,48 @@ use serde::{Deserialize, Serialize};
 use crate::cli::error::{CliError, CliResult};
 
 /// The environment variables in which job schedulers pass a task index. The index must start at 0.
-const NUMBERS: [&str; 3] = ["HQ_TASK_ID", "SLURM_ARRAY_TASK_ID", "JOB_COMPLETION_INDEX"];
+const INDEX_VARIABLES: [&str; 3] = ["HQ_TASK_ID", "SLURM_ARRAY_TASK_ID", "JOB_COMPLETION_INDEX"];
 
 /// A shard of a campaign, consisting of every `of`-th seed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct SeedShare {
+pub(super) struct SeedShard {
     /// The zero-based shard index.
     pub(super) number: u64,
     /// The total number of shards.
     pub(super) of: u64,
 }
 
-impl SeedShare {
+impl SeedShard {
     /// Parses the value of `--shard`. If the index is omitted, it is read from the environment
     /// through `variable`.
     pub(super) fn of(
         shard: Option<&str>,
         variable: impl Fn(&str) -> Option<String>,
-    ) -> CliResult<SeedShare> {
-        let Some(text) = shard else { return Ok(SeedShare { number: 0, of: 1 }) };
-        let wrong = |problem: &str, hint: &str| {
+    ) -> CliResult<SeedShard> {
+        let Some(text) = shard else { return Ok(SeedShard { number: 0, of: 1 }) };
+        let fail = |problem: &str, hint: &str| {
             Err(CliError::usage(format!("invalid `--shard {text}`: {problem}"), hint))
         };
         let hint = "to split a campaign four ways, use `0/4`, `1/4`, `2/4` and `3/4`";
         let Some((number, of)) = text.split_once('/') else {
-            return wrong("expected INDEX/COUNT", hint);
+            return fail("expected INDEX/COUNT", hint);
         };
         let given = match number {
-            "" => NUMBERS.iter().find_map(|name| variable(name)),
+            "" => INDEX_VARIABLES.iter().find_map(|name| variable(name)),
             _ => Some(number.to_owned()),
         };
         let Some(number) = given else {
-            return wrong(
+            return fail(
                 "the index is missing",
-                &format!("pass an index, or set one of {}", NUMBERS.join(", ")),
+                &format!("pass an index, or set one of {}", INDEX_VARIABLES.join(", ")),
             );
         };
         match (number.parse(), of.parse()) {
-            (Ok(number), Ok(of)) if number < of => Ok(SeedShare { number, of }),
+            (Ok(number), Ok(of)) if number < of => Ok(SeedShard { number, of }),
             (Ok::<u64, _>(_), Ok::<u64, _>(_)) => {
-                wrong(&format!("index {number} is out of range"), hint)
+                fail(&format!("index {number} is out of range"), hint)
             }
-            _ => wrong("the index and the count must be non-negative integers", hint),
+            _ => fail("the index and the count must be non-negative integers", hint),
         }
     }
 }
@@ -60,11 +60,11 @@ mod tests {
             let found = variables.iter().find(|(known, _)| *known == name);
             found.map(|(_, value)| (*value).to_owned())
         };
-        SeedShare::of(Some(text), variable).ok().map(|part| (part.number, part.of))
+        SeedShard::of(Some(text), variable).ok().map(|part| (part.number, part.of))
     }
 
     #[test]
-    fn a_shard_is_named_or_comes_from_a_job_scheduler() {
+    fn shard_index_comes_from_flag_or_environment() {
         assert_eq!(part("0/4", &[]), Some((0, 4)));
         assert_eq!(part("/4", &[("SLURM_ARRAY_TASK_ID", "3")]), Some((3, 4)));
         for (wrong, variables) in [

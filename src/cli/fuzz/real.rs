@@ -5,17 +5,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::cli::args::SearchArgs;
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::fuzz::folder::Folder;
+use crate::cli::fuzz::directory::CampaignDir;
 use crate::cli::progress::Progress;
 use sim_scenario::step::Step;
-use sim_scenario::units::several;
+use sim_scenario::units::plural;
 use sim_tools::fuzz::campaign::Finding;
 use sim_tools::fuzz::trial;
 use sim_tools::real::program::ServerProgram;
-use sim_tools::verify::{Sightings, Verification, impossible};
+use sim_tools::verify::{RealReproduction, Verification, impossible};
 
 /// The number of findings to replay concurrently. Real servers are idle most of the time.
-const AT_ONCE: usize = 6;
+const CONCURRENCY: usize = 6;
 /// The number of simulated runs used to learn the observable symptoms of a violation.
 const SEEDS: u64 = 400;
 /// The number of runs per finding and server, since a violation may depend on a race.
@@ -23,7 +23,7 @@ const RUNS: usize = 3;
 
 /// Probes the server binaries given with `--server`.
 pub(super) fn servers(args: &SearchArgs) -> CliResult<Vec<ServerProgram>> {
-    let ask = |path| ServerProgram::ask(path).map_err(CliError::from);
+    let ask = |path| ServerProgram::detect(path).map_err(CliError::from);
     args.server.iter().map(|path| ask(path)).collect()
 }
 
@@ -31,43 +31,43 @@ pub(super) fn servers(args: &SearchArgs) -> CliResult<Vec<ServerProgram>> {
 pub(super) fn try_all(
     servers: &[ServerProgram],
     findings: &[Finding],
-    folder: &Folder,
+    dir: &CampaignDir,
     out: &mut dyn io::Write,
 ) -> CliResult<()> {
-    let of = several(findings.len(), "finding");
+    let of = plural(findings.len(), "finding");
     let progress = Progress::start(move |done| format!("{done} of {of} replayed on real servers"));
     let next = AtomicUsize::new(0);
     let work = || {
-        let mut said = Vec::new();
+        let mut outcomes = Vec::new();
         loop {
             let number = next.fetch_add(1, Ordering::Relaxed);
-            let Some(finding) = findings.get(number) else { return Ok(said) };
-            let seen = servers.iter().map(|server| seen(finding, server));
-            said.push((number, seen.collect::<CliResult<Vec<String>>>()?));
-            progress.one_more();
+            let Some(finding) = findings.get(number) else { return Ok(outcomes) };
+            let seen = servers.iter().map(|server| replay(finding, server));
+            outcomes.push((number, seen.collect::<CliResult<Vec<String>>>()?));
+            progress.increment();
         }
     };
-    let mut said: Vec<(usize, Vec<String>)> = std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..AT_ONCE).map(|_| scope.spawn(work)).collect();
+    let mut outcomes: Vec<(usize, Vec<String>)> = std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..CONCURRENCY).map(|_| scope.spawn(work)).collect();
         // A panicking worker has already printed its message, so skip its results.
-        let said =
+        let outcomes =
             threads.into_iter().map(|thread| thread.join().unwrap_or_else(|_| Ok(Vec::new())));
-        said.collect::<CliResult<Vec<_>>>()
+        outcomes.collect::<CliResult<Vec<_>>>()
     })?
     .concat();
     drop(progress);
-    said.sort_by_key(|(number, _)| *number);
+    outcomes.sort_by_key(|(number, _)| *number);
     writeln!(out, "\non real servers")?;
-    for (number, seen) in said {
-        let name = folder.finding_name(&findings[number]);
-        folder.remark(&name, &format!("# Real servers: {}\n", seen.join("; ")))?;
+    for (number, seen) in outcomes {
+        let name = dir.finding_name(&findings[number]);
+        dir.annotate(&name, &format!("# Real servers: {}\n", seen.join("; ")))?;
         writeln!(out, "  {name}: {}", seen.join("; "))?;
     }
     Ok(())
 }
 
 /// Replays a finding on `server` and describes whether the violation's symptoms appeared.
-fn seen(finding: &Finding, server: &ServerProgram) -> CliResult<String> {
+fn replay(finding: &Finding, server: &ServerProgram) -> CliResult<String> {
     let mut plan = trial::load(&finding.shrunk.file).map_err(CliError::Rejected)?;
     plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
     if let Some(why) = impossible(&plan).first() {
@@ -86,15 +86,15 @@ fn seen(finding: &Finding, server: &ServerProgram) -> CliResult<String> {
         keep: None,
     };
     Ok(match verification.sightings(finding.signature.invariant) {
-        Ok(Sightings::Seen(0, runs)) => format!("not reproduced on {server} in {runs} runs"),
-        Ok(Sightings::Seen(seen, runs)) => format!("reproduced on {server} in {seen} of {runs} runs"),
-        Ok(Sightings::EndedAlike(alike, runs)) => {
+        Ok(RealReproduction::Seen(0, runs)) => format!("not reproduced on {server} in {runs} runs"),
+        Ok(RealReproduction::Seen(seen, runs)) => format!("reproduced on {server} in {seen} of {runs} runs"),
+        Ok(RealReproduction::EndedAlike(alike, runs)) => {
             format!("same final state as the simulator on {server} in {alike} of {runs} runs")
         }
-        Ok(Sightings::TooRare(seeds)) => {
+        Ok(RealReproduction::TooRare(seeds)) => {
             format!("skipped on {server}: only {seeds} of {SEEDS} seeds trigger the violation")
         }
-        Ok(Sightings::NoSign) => {
+        Ok(RealReproduction::NoSign) => {
             format!("skipped on {server}: the violation has no visible symptom in replies or logs")
         }
         // Report the error and continue with the other findings.

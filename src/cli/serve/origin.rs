@@ -14,7 +14,7 @@ use sim_scenario::located::Located;
 use sim_scenario::relocate::{OptionOrigin, relocate};
 
 /// The scenario to serve when no file is given.
-const USUAL: &str = r#"
+const DEFAULT_SCENARIO: &str = r#"
 [config]
 cluster-node-timeout = 5000
 
@@ -26,7 +26,7 @@ formed              = true
 [script]
 steps = ["wait until cluster ok"]
 "#;
-const USUAL_NAME: &str = "the default cluster";
+const DEFAULT_NAME: &str = "the default cluster";
 /// A typical loopback latency.
 const LATENCY: &str = "5us..15us";
 /// The first simulated PID. It is above Linux's maximum because test suites kill the PID that INFO
@@ -50,12 +50,12 @@ impl ScenarioOrigin {
     pub(super) fn read(args: &ServeArgs) -> CliResult<ScenarioOrigin> {
         let (name, bytes) = match &args.file {
             Some(path) => (load::name(path), load::text(path)?),
-            None => (USUAL_NAME.to_owned(), USUAL.as_bytes().to_vec()),
+            None => (DEFAULT_NAME.to_owned(), DEFAULT_SCENARIO.as_bytes().to_vec()),
         };
         let mut overrides: Vec<String> = args.set.clone();
         overrides.extend(args.version.iter().map(|version| version_key(version)));
         overrides.extend(args.seed.map(|seed| format!("seed={seed}")));
-        let mut file = sim_scenario::parse(&name, &bytes, &overrides).map_err(without_usual)?;
+        let mut file = sim_scenario::parse(&name, &bytes, &overrides).map_err(hide_default_source)?;
         let mut options = Vec::new();
         for address in &args.real {
             let key = format!("node.{}", file.node.len());
@@ -98,7 +98,7 @@ impl ScenarioOrigin {
 
     /// Reports errors in the generated text at their origin.
     pub(super) fn error(&self, generated: &Rejected) -> CliError {
-        without_usual(self.relocated(generated))
+        hide_default_source(self.relocated(generated))
     }
 
     /// Reports a scenario that is valid without `--port`, and invalid with it.
@@ -106,14 +106,14 @@ impl ScenarioOrigin {
         let mut rejected = self.relocated(generated);
         rejected.diagnostics.truncate(1);
         for first in &mut rejected.diagnostics {
-            if rejected.source.piece(first.span.start).start == 0 && self.name != USUAL_NAME {
+            if rejected.source.piece(first.span.start).start == 0 && self.name != DEFAULT_NAME {
                 first.label = format!("with `--port`: {}", first.message);
                 first.message =
                     "`--port` cannot be combined with a scenario that names ports".into();
                 first.hint = Some(PORT_HINT.to_owned());
             }
         }
-        without_usual(rejected)
+        hide_default_source(rejected)
     }
 
     fn relocated(&self, generated: &Rejected) -> Box<Rejected> {
@@ -122,9 +122,9 @@ impl ScenarioOrigin {
 }
 
 /// Removes references to the text of the built-in scenario, which the user has never seen.
-fn without_usual(mut rejected: Box<Rejected>) -> CliError {
+fn hide_default_source(mut rejected: Box<Rejected>) -> CliError {
     let Rejected { source, diagnostics } = &mut *rejected;
-    let is_built_in = |at: usize| source.piece(at).name == USUAL_NAME;
+    let is_built_in = |at: usize| source.piece(at).name == DEFAULT_NAME;
     if let Some(error) = diagnostics.iter().find(|error| is_built_in(error.span.start)) {
         let message = format!("{}: {}", error.message, error.label);
         return CliError::Usage(message, error.hint.clone().unwrap_or_default());

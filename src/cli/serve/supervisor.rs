@@ -11,7 +11,7 @@ use rustix::process::Signal as RawSignal;
 use signal_hook::flag;
 
 use crate::cli::progress::Stopwatch;
-use crate::cli::signal::{PATIENCE, Signal};
+use crate::cli::signal::{GRACE_PERIOD, Signal};
 use crate::live::ServeControl;
 use sim_tools::real::RealError;
 use sim_tools::real::child::{SupervisedCommand, is_ignored};
@@ -131,7 +131,7 @@ impl Supervision {
                 exit_code = Some(signal.exit_code());
                 // SIM RESET and a single long command cannot be interrupted.
                 if !has_stopped
-                    && stopping.get_or_insert_with(Stopwatch::start).elapsed() > PATIENCE
+                    && stopping.get_or_insert_with(Stopwatch::start).elapsed() > GRACE_PERIOD
                 {
                     signal.give_up();
                 }

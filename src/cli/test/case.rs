@@ -90,10 +90,10 @@ impl CaseResult {
             CaseOutcome::Passed
             | CaseOutcome::Created
             | CaseOutcome::Updated
-            | CaseOutcome::Ignored(_) => ExitStatus::Fine,
+            | CaseOutcome::Ignored(_) => ExitStatus::Success,
             CaseOutcome::Missing(_)
             | CaseOutcome::Mismatch { .. }
-            | CaseOutcome::WrongExit { actual: ExitStatus::Fine, .. } => ExitStatus::Unexpected,
+            | CaseOutcome::WrongExit { actual: ExitStatus::Success, .. } => ExitStatus::Failure,
             CaseOutcome::WrongExit { actual, .. } => actual,
             CaseOutcome::Invalid(_) => ExitStatus::Invalid,
         }

@@ -18,9 +18,9 @@ pub(super) fn write(
     elapsed: Duration,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let count = |is_it: fn(&CaseResult) -> bool| results.iter().filter(|it| is_it(it)).count();
+    let count = |predicate: fn(&CaseResult) -> bool| results.iter().filter(|it| predicate(it)).count();
     let errors = count(|it| it.status() == ExitStatus::Invalid);
-    let failures = count(|it| it.status() != ExitStatus::Fine) - errors;
+    let failures = count(|it| it.status() != ExitStatus::Success) - errors;
     let skipped = count(|it| matches!(it.outcome, CaseOutcome::Ignored(_)));
     let suite = mode.version.map_or("sim".to_owned(), |version| format!("sim@{version}"));
     let totals = format!(

@@ -11,7 +11,7 @@ use crate::cli::error::ExitStatus;
 use crate::cli::test::case::{CaseOutcome, CaseResult, TestMode};
 use crate::cli::test::diff;
 use crate::cli::test::discover::display_name;
-use sim_scenario::units::several;
+use sim_scenario::units::plural;
 use sim_scenario::visible::Visible;
 
 const GOOD: Style = AnsiColor::Green.on_default();
@@ -39,7 +39,7 @@ impl<'o> TestPrinter<'o> {
 
     pub(super) fn start(&mut self, count: usize) {
         let version = self.mode.version.map_or(String::new(), |version| format!(" as {version}"));
-        self.print(format_args!("running {}{version}\n", several(count, "scenario")));
+        self.print(format_args!("running {}{version}\n", plural(count, "scenario")));
     }
 
     pub(super) fn line(&mut self, result: &CaseResult) {
@@ -80,8 +80,8 @@ impl<'o> TestPrinter<'o> {
         filtered_out: usize,
         elapsed: Duration,
     ) {
-        let count = |is_it: fn(&CaseResult) -> bool| results.iter().filter(|it| is_it(it)).count();
-        let failed = count(|it| it.status() != ExitStatus::Fine);
+        let count = |predicate: fn(&CaseResult) -> bool| results.iter().filter(|it| predicate(it)).count();
+        let failed = count(|it| it.status() != ExitStatus::Success);
         let ignored = count(|it| matches!(it.outcome, CaseOutcome::Ignored(_)));
         let written = count(|it| matches!(it.outcome, CaseOutcome::Created | CaseOutcome::Updated));
         let passed = results.len() - failed - ignored;

@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::cli::error::{CliError, CliResult, plain};
+use crate::cli::error::{CliError, CliResult, os_message};
 use crate::cli::output::{OutputFile, OutputKind};
 
 const SNAPSHOT_FILES: OutputKind = OutputKind {
@@ -41,10 +41,10 @@ pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
         Ok(metadata) if metadata.is_file() => {}
         Ok(_) => return Err(invalid("not a regular file".to_owned())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(invalid(plain(&error))),
+        Err(error) => return Err(invalid(os_message(&error))),
     }
     // insta would parse a file without a header as its legacy format.
-    if !has_header(&fs::read_to_string(path).map_err(|error| invalid(plain(&error)))?) {
+    if !has_header(&fs::read_to_string(path).map_err(|error| invalid(os_message(&error)))?) {
         return Err(invalid("the first line is not `---`".to_owned()));
     }
     let snapshot = insta::Snapshot::from_file(path).map_err(|error| invalid(error.to_string()))?;
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn insta_reads_what_is_written() {
+    fn written_snapshots_round_trip_through_insta() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("new/a.snap");
         for source in ["scenarios/a.toml", "a: b #\"ü\".toml"] {

@@ -5,46 +5,46 @@ use std::collections::BTreeMap;
 use anstyle::Style;
 
 use crate::cli::watch::line::{ELECTION, FAILURE, FAINT, OUTAGE, PLAIN, SUSPICION};
-use crate::cli::watch::pace::{Place, ShowingPace};
+use crate::cli::watch::pace::{PlaybackPosition, PlaybackPace};
 use sim_engine::network::NodeNo;
 use sim_runner::story::Story;
-use sim_runner::story::playback::{Doubt, Playback, ShardService};
+use sim_runner::story::playback::{PeerHealth, Playback, ShardService};
 use sim_runner::story::timeline::Shard;
 
 /// The most significant state of a node, in increasing order of severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Mood {
-    Well,
-    Doubts(Doubt),
+pub(super) enum LaneState {
+    Healthy,
+    Suspects(PeerHealth),
     /// The node is a candidate in an election.
-    Stands,
-    Gone,
+    Candidate,
+    Down,
 }
 
-impl Mood {
-    pub(super) fn of(playback: &Playback<'_>, node: NodeNo) -> Mood {
-        if playback.gone(node).is_some() {
-            return Mood::Gone;
+impl LaneState {
+    pub(super) fn of(playback: &Playback<'_>, node: NodeNo) -> LaneState {
+        if playback.down_reason(node).is_some() {
+            return LaneState::Down;
         }
         if playback.candidacy(node).is_some() {
-            return Mood::Stands;
+            return LaneState::Candidate;
         }
-        playback.doubts(node).into_values().max().map_or(Mood::Well, Mood::Doubts)
+        playback.unhealthy_peers(node).into_values().max().map_or(LaneState::Healthy, LaneState::Suspects)
     }
 
-    fn sign(self) -> (char, Style) {
+    fn symbol(self) -> (char, Style) {
         match self {
-            Mood::Well => ('─', PLAIN),
-            Mood::Doubts(Doubt::Silent) => ('·', PLAIN),
-            Mood::Doubts(Doubt::Suspected) => ('?', SUSPICION),
-            Mood::Doubts(Doubt::Failed) => ('✕', FAILURE),
-            Mood::Stands => ('▲', ELECTION),
-            Mood::Gone => (' ', PLAIN),
+            LaneState::Healthy => ('─', PLAIN),
+            LaneState::Suspects(PeerHealth::Silent) => ('·', PLAIN),
+            LaneState::Suspects(PeerHealth::Suspected) => ('?', SUSPICION),
+            LaneState::Suspects(PeerHealth::Failed) => ('✕', FAILURE),
+            LaneState::Candidate => ('▲', ELECTION),
+            LaneState::Down => (' ', PLAIN),
         }
     }
 }
 
-fn service_sign(service: ShardService) -> (char, Style) {
+fn service_symbol(service: ShardService) -> (char, Style) {
     match service {
         ShardService::Served => ('━', PLAIN),
         ShardService::Held => ('╍', PLAIN),
@@ -58,8 +58,8 @@ fn service_sign(service: ShardService) -> (char, Style) {
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
     columns: usize,
-    end: Place,
-    nodes: BTreeMap<NodeNo, Vec<Mood>>,
+    end: PlaybackPosition,
+    nodes: BTreeMap<NodeNo, Vec<LaneState>>,
     shards: BTreeMap<NodeNo, Vec<ShardService>>,
 }
 
@@ -67,7 +67,7 @@ impl Lanes {
     /// Samples the given shards and their nodes.
     pub(super) fn of(
         story: &Story<'_>,
-        pace: &ShowingPace,
+        pace: &PlaybackPace,
         shards: &[&Shard],
         columns: usize,
     ) -> Lanes {
@@ -75,12 +75,12 @@ impl Lanes {
         let mut playback = Playback::of(story);
         for column in 0..columns {
             // Sample the state at the end of the column.
-            let full = lanes.place(column + 1).saturating_sub(1);
+            let full = lanes.position(column + 1).saturating_sub(1);
             playback.go_to(pace.time(full));
             for shard in shards {
                 lanes.shards.entry(shard.master).or_default().push(playback.service(shard));
                 for &node in [&shard.master].into_iter().chain(&shard.replicas) {
-                    lanes.nodes.entry(node).or_default().push(Mood::of(&playback, node));
+                    lanes.nodes.entry(node).or_default().push(LaneState::of(&playback, node));
                 }
             }
         }
@@ -88,13 +88,13 @@ impl Lanes {
     }
 
     /// Returns the playback position at which a column starts.
-    fn place(&self, column: usize) -> Place {
+    fn position(&self, column: usize) -> PlaybackPosition {
         self.end * column as u64 / (self.columns as u64).max(1)
     }
 
     /// Returns the column that contains a playback position.
-    pub(super) fn column(&self, place: Place) -> usize {
-        let column = place * self.columns as u64 / self.end.max(1);
+    pub(super) fn column(&self, position: PlaybackPosition) -> usize {
+        let column = position * self.columns as u64 / self.end.max(1);
         usize::try_from(column).unwrap_or(0).min(self.columns.saturating_sub(1))
     }
 
@@ -103,11 +103,11 @@ impl Lanes {
     pub(super) fn of_nodes(
         &self,
         nodes: &[NodeNo],
-        now: Mood,
+        now: LaneState,
         at: [usize; 2],
     ) -> Vec<(String, Style)> {
         let lanes = nodes.iter().filter_map(|node| self.nodes.get(node));
-        pieces(&worst(lanes), now, at, Mood::sign)
+        spans(&worst(lanes), now, at, LaneState::symbol)
     }
 
     /// Returns the combined lane of `shards`, showing the worst availability in each column.
@@ -118,7 +118,7 @@ impl Lanes {
         at: [usize; 2],
     ) -> Vec<(String, Style)> {
         let lanes = shards.iter().filter_map(|shard| self.shards.get(&shard.master));
-        pieces(&worst(lanes), now, at, service_sign)
+        spans(&worst(lanes), now, at, service_symbol)
     }
 }
 
@@ -134,20 +134,20 @@ fn worst<'l, T: Copy + Ord + 'l>(lanes: impl Iterator<Item = &'l Vec<T>>) -> Vec
 
 /// Renders a lane up to the furthest column seen. The current column shows the exact current state,
 /// and later columns are dimmed.
-fn pieces<T: Copy>(
+fn spans<T: Copy>(
     states: &[T],
-    is: T,
+    current: T,
     [now, seen]: [usize; 2],
-    sign: impl Fn(T) -> (char, Style),
+    symbol: impl Fn(T) -> (char, Style),
 ) -> Vec<(String, Style)> {
-    let mut pieces: Vec<(String, Style)> = Vec::new();
+    let mut spans: Vec<(String, Style)> = Vec::new();
     for (column, &state) in states.iter().enumerate().take(seen.max(now) + 1) {
-        let (letter, style) = sign(if column == now { is } else { state });
+        let (letter, style) = symbol(if column == now { current } else { state });
         let style = if column > now { FAINT } else { style };
-        match pieces.last_mut() {
+        match spans.last_mut() {
             Some((text, same)) if *same == style => text.push(letter),
-            _ => pieces.push((letter.to_string(), style)),
+            _ => spans.push((letter.to_string(), style)),
         }
     }
-    pieces
+    spans
 }

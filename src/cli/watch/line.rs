@@ -16,24 +16,24 @@ pub(super) const FAINT: Style = Style::new().dimmed();
 pub(super) const PLAIN: Style = Style::new();
 
 /// Sets both colours, so that the text is readable on light and dark terminals.
-const fn fill(text: AnsiColor, ground: AnsiColor) -> Style {
-    Style::new().fg_color(Some(Color::Ansi(text))).bg_color(Some(Color::Ansi(ground)))
+const fn fill(foreground: AnsiColor, background: AnsiColor) -> Style {
+    Style::new().fg_color(Some(Color::Ansi(foreground))).bg_color(Some(Color::Ansi(background)))
 }
 
 /// A line of styled text.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct PictureLine {
+pub(super) struct StyledLine {
     text: String,
     width: usize,
 }
 
-impl PictureLine {
-    pub(super) fn of(text: &str, style: Style) -> PictureLine {
-        PictureLine::default().with(text, style)
+impl StyledLine {
+    pub(super) fn of(text: &str, style: Style) -> StyledLine {
+        StyledLine::default().with(text, style)
     }
 
     /// Appends text and returns the line.
-    pub(super) fn with(mut self, text: &str, style: Style) -> PictureLine {
+    pub(super) fn with(mut self, text: &str, style: Style) -> StyledLine {
         self.push(text, style);
         self
     }
@@ -67,7 +67,7 @@ impl PictureLine {
 }
 
 /// Truncates text to `columns`, ending it with an ellipsis if anything was removed.
-pub(super) fn cut(text: &str, columns: usize) -> String {
+pub(super) fn truncate(text: &str, columns: usize) -> String {
     if display_width(text) <= columns {
         return text.to_owned();
     }
@@ -87,8 +87,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_counted_without_colours() {
-        let mut line = PictureLine::of("a", FAILURE).with("클", PLAIN);
+    fn width_ignores_escape_codes() {
+        let mut line = StyledLine::of("a", FAILURE).with("클", PLAIN);
         line.fill_to(5);
         line.push("b", PLAIN);
         assert_eq!(line.width(), 6);
@@ -96,8 +96,8 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_is_too_long_ends_with_a_sign() {
-        assert_eq!([cut("7000", 4), cut("10.0.0.1", 5)], ["7000", "10.0…"]);
-        assert_eq!([cut("클러스터", 5), cut("7000", 0)], ["클러…", ""]);
+    fn long_text_is_truncated_with_an_ellipsis() {
+        assert_eq!([truncate("7000", 4), truncate("10.0.0.1", 5)], ["7000", "10.0…"]);
+        assert_eq!([truncate("클러스터", 5), truncate("7000", 0)], ["클러…", ""]);
     }
 }

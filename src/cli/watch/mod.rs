@@ -3,7 +3,7 @@
 mod lanes;
 mod line;
 mod pace;
-mod picture;
+mod frame;
 mod player;
 mod screen;
 
@@ -15,15 +15,15 @@ use anstream::{AutoStream, ColorChoice};
 use crossterm::event::{self, Event, KeyEventKind};
 
 use crate::cli::args::{Color, WatchArgs};
-use crate::cli::error::{CliError, CliResult, show, time};
+use crate::cli::error::{CliError, CliResult, print_failure, time};
 use crate::cli::load::load_to_run;
 use crate::cli::progress::Stopwatch;
 use crate::cli::signal::Signals;
 use crate::cli::terminal::width;
-use crate::cli::timeline::{moment, with_deliveries};
+use crate::cli::timeline::{timeline_time, with_deliveries};
 use crate::cli::watch::lanes::Lanes;
-use crate::cli::watch::line::{FAINT, PictureLine, cut};
-use crate::cli::watch::picture::{COLUMNS_MIN, LINES_MIN, PictureRoom, ShownPlace, WatchedRun};
+use crate::cli::watch::line::{FAINT, StyledLine, truncate};
+use crate::cli::watch::frame::{COLUMNS_MIN, LINES_MIN, FrameSize, Viewport, WatchedRun};
 use crate::cli::watch::player::Player;
 use crate::cli::watch::screen::Screen;
 use sim_runner::story::playback::Playback;
@@ -63,11 +63,11 @@ pub(super) fn run(
         }
     };
     if let Some(code) = signal {
-        return Err(CliError::Ended(code));
+        return Err(CliError::ChildExited(code));
     }
     if let Some(failure) = &story.summary.failure {
         out.flush()?;
-        show(err, &plan, failure);
+        print_failure(err, &plan, failure);
     }
     Ok(story.summary.ending.into())
 }
@@ -98,13 +98,13 @@ fn print(run: &WatchedRun<'_>, times: &[String], out: &mut dyn io::Write) -> Cli
     let lanes = run.lanes(columns);
     let mut playback = Playback::of(run.story);
     for (number, at) in times.iter().enumerate() {
-        let at = moment("--at", Some(at), run.story, run.timeline.zero)?;
-        let place = at.map_or(0, |at| run.pace.place_at(at));
-        let shown = ShownPlace { place, at, seen: place, above: 0 };
+        let at = timeline_time("--at", Some(at), run.story, run.timeline.zero)?;
+        let position = at.map_or(0, |at| run.pace.position_at(at));
+        let shown = Viewport { position, at, seen: position, scroll: 0 };
         if number > 0 {
             writeln!(out)?;
         }
-        for line in run.picture(shown, &mut playback, &lanes, PictureRoom { columns, lines: None })
+        for line in run.frame(shown, &mut playback, &lanes, FrameSize { columns, lines: None })
         {
             writeln!(out, "{}", line.text().trim_end())?;
         }
@@ -115,34 +115,34 @@ fn print(run: &WatchedRun<'_>, times: &[String], out: &mut dyn io::Write) -> Cli
 /// Plays the run until the user quits. Returns an exit code if a signal ended it.
 fn play(run: &WatchedRun<'_>, has_colors: bool) -> CliResult<Option<u8>> {
     let signals = Signals::watch();
-    let screen = Screen::take(has_colors)?;
+    let screen = Screen::enter(has_colors)?;
     let mut player = Player::new();
     let mut playback = Playback::of(run.story);
     let mut lanes = Lanes::default();
-    let mut wide = 0;
+    let mut lane_columns = 0;
     let mut drawn = None;
     loop {
         let (columns, rows) = crossterm::terminal::size()?;
         let (columns, rows) = (usize::from(columns), usize::from(rows));
-        if wide != columns {
-            (lanes, wide) = (run.lanes(columns), columns);
+        if lane_columns != columns {
+            (lanes, lane_columns) = (run.lanes(columns), columns);
         }
-        let picture = (player.shown, player.help(), columns, rows);
-        if drawn.as_ref() != Some(&picture) {
+        let frame = (player.viewport, player.help(), columns, rows);
+        if drawn.as_ref() != Some(&frame) {
             screen.show(&lines(run, &player, &mut playback, &lanes, columns, rows), columns)?;
-            drawn = Some(picture);
+            drawn = Some(frame);
         }
         let watch = Stopwatch::start();
-        let mut is_asked = event::poll(if player.is_playing { FRAME } else { IDLE })?;
-        player.pass(run, watch.elapsed());
-        while is_asked {
+        let mut has_input = event::poll(if player.is_playing { FRAME } else { IDLE })?;
+        player.advance(run, watch.elapsed());
+        while has_input {
             if let Event::Key(key) = event::read()?
                 && key.kind != KeyEventKind::Release
                 && !player.press(run, key)
             {
                 return Ok(None);
             }
-            is_asked = event::poll(Duration::ZERO)?;
+            has_input = event::poll(Duration::ZERO)?;
         }
         if let Some(signal) = signals.caught() {
             return Ok(Some(signal.exit_code()));
@@ -158,14 +158,14 @@ fn lines(
     lanes: &Lanes,
     columns: usize,
     rows: usize,
-) -> Vec<PictureLine> {
+) -> Vec<StyledLine> {
     if columns < COLUMNS_MIN || rows < LINES_MIN {
         let text = format!("the terminal must be at least {COLUMNS_MIN}x{LINES_MIN}");
-        return vec![PictureLine::of(&cut(&text, columns), FAINT)];
+        return vec![StyledLine::of(&truncate(&text, columns), FAINT)];
     }
-    let room = PictureRoom { columns, lines: Some(rows - 1) };
-    let mut lines = run.picture(player.shown, playback, lanes, room);
+    let room = FrameSize { columns, lines: Some(rows - 1) };
+    let mut lines = run.frame(player.viewport, playback, lanes, room);
     lines.truncate(rows - 1);
-    lines.push(PictureLine::of(&cut(&player.help(), columns), FAINT));
+    lines.push(StyledLine::of(&truncate(&player.help(), columns), FAINT));
     lines
 }

@@ -11,43 +11,43 @@ const CHARACTER: u64 = 28;
 const QUIET_MAX: u64 = 4_000;
 
 /// A playback position, in milliseconds at normal speed.
-pub(super) type Place = u64;
+pub(super) type PlaybackPosition = u64;
 
 /// A piecewise linear mapping between playback positions and virtual time.
 #[derive(Debug)]
-pub(super) struct ShowingPace {
+pub(super) struct PlaybackPace {
     /// The fixed points of the mapping: the start, each event, and the end of the run.
-    stops: Vec<(Place, Time)>,
+    stops: Vec<(PlaybackPosition, Time)>,
 }
 
-impl ShowingPace {
-    pub(super) fn of(moments: &[Moment], zero: Time, ended: Time) -> ShowingPace {
+impl PlaybackPace {
+    pub(super) fn of(moments: &[Moment], zero: Time, ended: Time) -> PlaybackPace {
         let mut stops = vec![(0, Time(zero.0.saturating_sub(1)))];
         let mut reading = SENTENCE;
         let ends = moments.iter().map(|moment| (moment.at, moment.text.chars().count() as u64));
         for (at, length) in ends.chain([(ended, 0)]) {
-            let (place, before) = stops[stops.len() - 1];
+            let (position, before) = stops[stops.len() - 1];
             // Simultaneous events are shown one after another, so that each can be read.
             let at = at.max(before);
             let quiet = at.since(before).as_millis().min(QUIET_MAX);
-            stops.push((place + quiet.max(reading), at));
+            stops.push((position + quiet.max(reading), at));
             reading = SENTENCE + CHARACTER * length;
         }
-        ShowingPace { stops }
+        PlaybackPace { stops }
     }
 
     /// Returns the position at which playback ends.
-    pub(super) fn end(&self) -> Place {
+    pub(super) fn end(&self) -> PlaybackPosition {
         self.stops[self.stops.len() - 1].0
     }
 
     /// Returns the position of the event with the given index.
-    pub(super) fn place_of(&self, moment: usize) -> Place {
+    pub(super) fn position_of(&self, moment: usize) -> PlaybackPosition {
         self.stops[(moment + 1).min(self.stops.len() - 1)].0
     }
 
     /// Returns the position of a virtual time, after all events up to and including that time.
-    pub(super) fn place_at(&self, at: Time) -> Place {
+    pub(super) fn position_at(&self, at: Time) -> PlaybackPosition {
         let next = self.stops.partition_point(|&(_, time)| time <= at);
         let Some(&(from, begin)) = next.checked_sub(1).map(|last| &self.stops[last]) else {
             return 0;
@@ -57,19 +57,19 @@ impl ShowingPace {
     }
 
     /// Returns the virtual time at a playback position.
-    pub(super) fn time(&self, place: Place) -> Time {
-        let next = self.stops.partition_point(|&(other, _)| other <= place);
+    pub(super) fn time(&self, position: PlaybackPosition) -> Time {
+        let next = self.stops.partition_point(|&(other, _)| other <= position);
         let (from, begin) = self.stops[next.saturating_sub(1)];
         let Some(&(to, end)) = self.stops.get(next) else { return begin };
         // Stay strictly before the next event until its position is reached.
         let last = Span(end.since(begin).0.saturating_sub(1));
-        begin + Span(share(last.0, Span(place - from), Span(to - from)))
+        begin + Span(share(last.0, Span(position - from), Span(to - from)))
     }
 
     /// Returns the number of events shown up to a position.
-    pub(super) fn shown(&self, place: Place) -> usize {
+    pub(super) fn shown(&self, position: PlaybackPosition) -> usize {
         let stops = &self.stops[1..self.stops.len() - 1];
-        stops.partition_point(|&(other, _)| other <= place)
+        stops.partition_point(|&(other, _)| other <= position)
     }
 }
 
@@ -83,7 +83,7 @@ fn share(of: u64, part: Span, whole: Span) -> u64 {
 mod tests {
     use super::*;
 
-    fn pace(times: &[u64]) -> ShowingPace {
+    fn pace(times: &[u64]) -> PlaybackPace {
         let moment = |&at: &u64| Moment {
             at: Time(at),
             text: String::new(),
@@ -92,28 +92,28 @@ mod tests {
             before: vec![],
         };
         let moments: Vec<Moment> = times.iter().map(moment).collect();
-        ShowingPace::of(&moments, Time(1_000_000), Time(60_000_000))
+        PlaybackPace::of(&moments, Time(1_000_000), Time(60_000_000))
     }
 
     #[test]
-    fn what_happens_can_be_read_and_quiet_time_passes_quickly() {
+    fn events_get_reading_time_and_idle_time_is_compressed() {
         let pace = pace(&[1_000_000, 1_000_500, 3_000_000, 30_000_000]);
-        assert_eq!([0, 1, 2, 3].map(|moment| pace.place_of(moment)), [900, 1_800, 3_799, 7_799]);
+        assert_eq!([0, 1, 2, 3].map(|moment| pace.position_of(moment)), [900, 1_800, 3_799, 7_799]);
         assert_eq!(pace.end(), 11_799);
     }
 
     #[test]
-    fn each_place_has_its_time_and_its_moments() {
+    fn positions_map_to_times_and_events() {
         let pace = pace(&[1_000_000, 1_000_000, 3_000_000]);
         assert_eq!(pace.time(0), Time(999_999));
-        assert_eq!([899, 900, 1_799, 1_800].map(|place| pace.shown(place)), [0, 1, 1, 2]);
-        assert_eq!(pace.time(pace.place_of(2)), Time(3_000_000));
-        assert!(pace.time(pace.place_of(2) - 1) < Time(3_000_000), "it has not happened yet");
+        assert_eq!([899, 900, 1_799, 1_800].map(|position| pace.shown(position)), [0, 1, 1, 2]);
+        assert_eq!(pace.time(pace.position_of(2)), Time(3_000_000));
+        assert!(pace.time(pace.position_of(2) - 1) < Time(3_000_000), "it has not happened yet");
         assert_eq!(pace.time(pace.end() + 5), Time(60_000_000));
         for at in [1_000_000, 1_700_000, 3_000_000, 40_000_000, 60_000_000] {
-            let there = pace.time(pace.place_at(Time(at)));
-            assert!(there.0.abs_diff(at) < 20_000, "{at}: {there:?}");
+            let actual = pace.time(pace.position_at(Time(at)));
+            assert!(actual.0.abs_diff(at) < 20_000, "{at}: {actual:?}");
         }
-        assert_eq!(pace.shown(pace.place_at(Time(1_000_000))), 2);
+        assert_eq!(pace.shown(pace.position_at(Time(1_000_000))), 2);
     }
 }

@@ -4,89 +4,89 @@ use std::time::Duration;
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-use crate::cli::watch::pace::Place;
-use crate::cli::watch::picture::{ShownPlace, WatchedRun};
+use crate::cli::watch::pace::PlaybackPosition;
+use crate::cli::watch::frame::{Viewport, WatchedRun};
 
 /// The available playback speeds, in percent.
 const SPEEDS: [u64; 8] = [10, 25, 50, 100, 200, 400, 1_000, 3_000];
-const USUAL: usize = 3;
+const NORMAL_SPEED: usize = 3;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Player {
-    pub(super) shown: ShownPlace,
+    pub(super) viewport: Viewport,
     pub(super) is_playing: bool,
     /// An index into `SPEEDS`.
     speed: usize,
     /// Playback time carried over from the last frame, in hundredths of a millisecond.
-    rest: u64,
+    remainder: u64,
 }
 
 impl Player {
     /// Creates a player that starts playing from the beginning.
     pub(super) fn new() -> Player {
-        Player { shown: ShownPlace::default(), is_playing: true, speed: USUAL, rest: 0 }
+        Player { viewport: Viewport::default(), is_playing: true, speed: NORMAL_SPEED, remainder: 0 }
     }
 
     /// Advances playback by `time` of wall-clock time.
-    pub(super) fn pass(&mut self, run: &WatchedRun<'_>, time: Duration) {
+    pub(super) fn advance(&mut self, run: &WatchedRun<'_>, time: Duration) {
         if !self.is_playing {
             return;
         }
         let millis = u64::try_from(time.as_micros() / 10).unwrap_or(u64::MAX);
-        let passed = self.rest + millis.saturating_mul(SPEEDS[self.speed]) / 100;
-        self.rest = passed % 100;
-        self.show(self.shown.place + passed / 100);
-        if self.shown.place >= run.pace.end() {
+        let passed = self.remainder + millis.saturating_mul(SPEEDS[self.speed]) / 100;
+        self.remainder = passed % 100;
+        self.show(self.viewport.position + passed / 100);
+        if self.viewport.position >= run.pace.end() {
             self.show(run.pace.end());
             self.is_playing = false;
         }
     }
 
-    fn show(&mut self, place: Place) {
-        self.shown.place = place;
-        self.shown.seen = self.shown.seen.max(place);
+    fn show(&mut self, position: PlaybackPosition) {
+        self.viewport.position = position;
+        self.viewport.seen = self.viewport.seen.max(position);
     }
 
     /// Pauses playback and seeks to a position.
-    fn go(&mut self, place: Place) {
+    fn seek(&mut self, position: PlaybackPosition) {
         self.is_playing = false;
-        self.rest = 0;
-        self.show(place);
+        self.remainder = 0;
+        self.show(position);
     }
 
     /// Handles a key press. Returns false if the user quit.
     pub(super) fn press(&mut self, run: &WatchedRun<'_>, key: KeyEvent) -> bool {
-        let place = self.shown.place;
+        let place = self.viewport.position;
         let end = run.pace.end();
         let has_name = |&at: &usize| run.moments[at].name.is_some();
         let all = 0..run.moments.len();
-        let behind = |at: &usize| run.pace.place_of(*at) > place;
-        let before = |at: &usize| run.pace.place_of(*at) < place;
+        let behind = |at: &usize| run.pace.position_of(*at) > place;
+        let before = |at: &usize| run.pace.position_of(*at) < place;
         let to = |moment: Option<usize>, otherwise| {
-            moment.map_or(otherwise, |moment| run.pace.place_of(moment))
+            moment.map_or(otherwise, |moment| run.pace.position_of(moment))
         };
         let is_with_control = key.modifiers.contains(KeyModifiers::CONTROL);
         match key.code {
             KeyCode::Char('c' | 'd') if is_with_control => return false,
             KeyCode::Char('q') | KeyCode::Esc => return false,
-            KeyCode::Right => self.go(to(all.clone().find(behind), end)),
-            KeyCode::Left => self.go(to(all.clone().rfind(before), 0)),
+            KeyCode::Right => self.seek(to(all.clone().find(behind), end)),
+            KeyCode::Left => self.seek(to(all.clone().rfind(before), 0)),
             KeyCode::PageDown => {
-                self.go(to(all.clone().filter(has_name).find(behind), end));
+                self.seek(to(all.clone().filter(has_name).find(behind), end));
             }
-            KeyCode::PageUp => self.go(to(all.clone().filter(has_name).rfind(before), 0)),
-            KeyCode::Home => self.go(0),
-            KeyCode::End => self.go(end),
+            KeyCode::PageUp => self.seek(to(all.clone().filter(has_name).rfind(before), 0)),
+            KeyCode::Home => self.seek(0),
+            KeyCode::End => self.seek(end),
             KeyCode::Char(' ') => {
                 if place >= end {
-                    self.go(0);
+                    self.seek(0);
                 }
                 self.is_playing = !self.is_playing;
             }
             KeyCode::Char('+' | '=') => self.speed = (self.speed + 1).min(SPEEDS.len() - 1),
             KeyCode::Char('-') => self.speed = self.speed.saturating_sub(1),
-            KeyCode::Down => self.shown.above = (self.shown.above + 1).min(run.members()),
-            KeyCode::Up => self.shown.above = self.shown.above.saturating_sub(1),
+            KeyCode::Down => self.viewport.scroll = (self.viewport.scroll + 1).min(run.members()),
+            KeyCode::Up => self.viewport.scroll = self.viewport.scroll.saturating_sub(1),
             _ => {}
         }
         true

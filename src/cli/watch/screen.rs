@@ -12,7 +12,7 @@ use crossterm::terminal::{
 };
 use crossterm::{execute, queue};
 
-use crate::cli::watch::line::PictureLine;
+use crate::cli::watch::line::StyledLine;
 
 /// A guard for full-screen mode that restores the terminal when dropped.
 pub(super) struct Screen {
@@ -21,13 +21,13 @@ pub(super) struct Screen {
 
 impl Screen {
     /// Enters raw mode and the alternate screen.
-    pub(super) fn take(has_colors: bool) -> io::Result<Screen> {
+    pub(super) fn enter(has_colors: bool) -> io::Result<Screen> {
         // A panic exits without running destructors, so restore the terminal in the hook. Otherwise
         // the message would be lost with the alternate screen.
         let report: Arc<dyn Fn(&panic::PanicHookInfo<'_>) + Send + Sync> =
             panic::take_hook().into();
         panic::set_hook(Box::new(move |bug| {
-            give_back();
+            restore_terminal();
             report(bug);
         }));
         enable_raw_mode()?;
@@ -37,7 +37,7 @@ impl Screen {
     }
 
     /// Replaces the contents of the screen with `lines`.
-    pub(super) fn show(&self, lines: &[PictureLine], columns: usize) -> io::Result<()> {
+    pub(super) fn show(&self, lines: &[StyledLine], columns: usize) -> io::Result<()> {
         let mut out = io::stdout().lock();
         queue!(out, BeginSynchronizedUpdate)?;
         for (line, row) in lines.iter().zip(0..) {
@@ -61,12 +61,12 @@ impl Screen {
 
 impl Drop for Screen {
     fn drop(&mut self) {
-        give_back();
+        restore_terminal();
     }
 }
 
 /// Restores the terminal. Errors are ignored, since they mean that the terminal is gone.
-fn give_back() {
+fn restore_terminal() {
     let _ = execute!(io::stdout(), Show, EnableLineWrap, LeaveAlternateScreen);
     let _ = disable_raw_mode();
 }

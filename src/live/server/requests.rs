@@ -8,7 +8,7 @@ use std::time::Duration;
 use mio::{Events, Token};
 
 use crate::live::control::ControlCommand;
-use crate::live::server::answers::{jumps, step_reply};
+use crate::live::server::commands::{fast_forwards, step_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
 use sim_store::resp::Reply;
 
@@ -103,11 +103,11 @@ impl LiveCluster<'_> {
                     }
                 }
                 ControlRequest::Command(ControlCommand::Step(line))
-                    if self.peers.is_empty() || !jumps(&line) =>
+                    if self.peers.is_empty() || !fast_forwards(&line) =>
                 {
                     self.queue.next_step = Some((token, line));
                 }
-                ControlRequest::Command(command) => self.obey(token, command)?,
+                ControlRequest::Command(command) => self.execute(token, command)?,
             }
         }
         Ok(())
@@ -139,12 +139,12 @@ impl LiveCluster<'_> {
             && let Some((token, line)) = self.queue.next_step.take()
         {
             let reply = self.run_step(token, &line, events, control)?;
-            self.hear();
+            self.deliver_client_events();
             // A restarted node must be listening by the time the reply arrives.
             self.set_ports()?;
             self.reply(token, reply);
             if let Some(token) = self.queue.resetting.take() {
-                self.obey(token, ControlCommand::Reset)?;
+                self.execute(token, ControlCommand::Reset)?;
             }
             self.dispatch()?;
         }
@@ -173,11 +173,11 @@ impl LiveCluster<'_> {
             turn = self.turn(events, Duration::ZERO).and_then(|()| self.write_all());
             self.session.swap_stage(stage);
             next_turn = self.launched.elapsed() + SLICE;
-            let order = control();
-            self.is_over |= order == ServeControl::Stop;
+            let instruction = control();
+            self.is_over |= instruction == ServeControl::Stop;
             let is_abandoned = next_turn >= started + ABANDONED_AFTER && self.has_left(token);
             let is_cancelled =
-                is_cancellable && (is_abandoned || order == ServeControl::CancelWait);
+                is_cancellable && (is_abandoned || instruction == ServeControl::CancelWait);
             match turn.is_err() || self.is_over || self.queue.resetting.is_some() || is_cancelled {
                 true => ControlFlow::Break(()),
                 false => ControlFlow::Continue(()),
@@ -190,6 +190,6 @@ impl LiveCluster<'_> {
     }
 
     fn has_left(&self, token: Token) -> bool {
-        self.connections.get(&token).is_none_or(|(_, client)| client.has_ended || client.hangs_up)
+        self.connections.get(&token).is_none_or(|(_, client)| client.has_ended || client.has_hung_up)
     }
 }

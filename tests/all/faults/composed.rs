@@ -2,11 +2,11 @@
 
 use redis_cluster_sim::runner::record::Ending;
 
-use super::{CLUSTER, fails, goes_well};
+use super::{CLUSTER, assert_fails, assert_passes};
 
 #[test]
 fn faults_of_all_kinds_at_once_leave_a_cluster_that_recovers() {
-    goes_well(
+    assert_passes(
         &CLUSTER,
         &[
             "delay 7000 -> 7001 5ms..20ms",
@@ -33,19 +33,19 @@ fn faults_of_all_kinds_at_once_leave_a_cluster_that_recovers() {
 }
 
 #[test]
-fn a_fault_that_passes_mends_nothing_that_another_has_cut() {
-    for passing in [
+fn temporary_fault_does_not_heal_another_cut() {
+    for temporary in [
         "flap 7000 | rest every 1s for 3s",
         "swizzle 7000 7001 every 1s",
         "swizzle 7000 7001 7002 7003 7004 7005 every 1s",
         "random partitions every 1s for 1s until 20s",
     ] {
-        goes_well(
+        assert_passes(
             &CLUSTER,
             &[
                 "cut 7000 -> 7005",
                 "cut 7005 -> 7000",
-                passing,
+                temporary,
                 "heal 7000 -> 7005", // Fails if this path is already healed.
                 "heal 7005 -> 7000",
                 "wait until cluster ok within 1m",
@@ -56,8 +56,8 @@ fn a_fault_that_passes_mends_nothing_that_another_has_cut() {
 }
 
 #[test]
-fn a_node_that_is_cut_off_is_not_cut_off_again() {
-    fails(
+fn swizzling_an_isolated_node_is_an_error() {
+    assert_fails(
         &["partition 7000 | rest", "wait 3s", "swizzle 7000 every 1s"],
         Ending::Impossible,
         "this step has no effect: all these paths are already cut at `swizzle 7000 every 1s`",
@@ -65,8 +65,8 @@ fn a_node_that_is_cut_off_is_not_cut_off_again() {
 }
 
 #[test]
-fn partitions_that_nothing_met_have_failed() {
-    fails(
+fn partitions_that_affect_no_traffic_fail_the_run() {
+    assert_fails(
         &["kill all", "wait 30s", "random partitions every 1s for 1s until 1m"],
         Ending::Unexpected,
         "this fault had no effect: nothing was sent on these paths while the fault was active at `random \
@@ -75,16 +75,16 @@ fn partitions_that_nothing_met_have_failed() {
 }
 
 #[test]
-fn a_step_about_many_nodes_has_done_something_if_one_of_them_has_met_it() {
-    goes_well(
+fn multi_node_fault_needs_to_affect_only_one_node() {
+    assert_passes(
         &CLUSTER,
         &["slow disk 7001 7002 7003 50ms", "send on 7001 cluster saveconfig", "wait 1s"],
     );
-    goes_well(
+    assert_passes(
         &CLUSTER,
         &["hold PUBLISH 7001 -> zone a zone c", "send on 7001 publish news x", "wait 1s"],
     );
-    fails(
+    assert_fails(
         &["slow disk 7001 7002 50ms", "wait 1s"],
         Ending::Unexpected,
         "this fault had no effect: the node never synced to disk during the fault at `slow disk 7001 7002 50ms`",
@@ -92,8 +92,8 @@ fn a_step_about_many_nodes_has_done_something_if_one_of_them_has_met_it() {
 }
 
 #[test]
-fn who_is_asked_to_end_while_it_is_paused_ends_when_it_goes_on() {
-    goes_well(
+fn paused_node_handles_sigterm_on_resume() {
+    assert_passes(
         &CLUSTER,
         &[
             "pause 7000",
@@ -107,18 +107,18 @@ fn who_is_asked_to_end_while_it_is_paused_ends_when_it_goes_on() {
 }
 
 #[test]
-fn a_pause_in_which_no_time_passes_has_failed() {
-    fails(
+fn zero_length_pause_fails_the_run() {
+    assert_fails(
         &["pause 7000", "resume 7000"],
         Ending::Unexpected,
         "this fault had no effect: no time passed while the node was paused at `pause 7000`",
     );
-    goes_well(&CLUSTER, &["pause 7000", "wait 1ms", "resume 7000", "wait 1s"]);
+    assert_passes(&CLUSTER, &["pause 7000", "wait 1ms", "resume 7000", "wait 1s"]);
 }
 
 #[test]
-fn a_clock_is_not_set_to_a_time_before_all_computers() {
-    fails(
+fn clock_cannot_be_set_before_1970() {
+    assert_fails(
         // Use a variable, so that the error is detected at run time instead of during validation.
         &["let old = owner of slot 0", "clock {old} -1000000h"],
         Ending::Impossible,
@@ -128,7 +128,7 @@ fn a_clock_is_not_set_to_a_time_before_all_computers() {
 }
 
 #[test]
-fn an_address_that_was_used_by_another_meanwhile_is_its_own_again() {
+fn node_reclaims_its_address_after_another_used_it() {
     let back = [
         "kill 7003 7004",
         "move 7004 to 127.0.0.1:7003",
@@ -140,14 +140,14 @@ fn an_address_that_was_used_by_another_meanwhile_is_its_own_again() {
         "wait until 7000 sees 7003 connected within 30s",
         "wait until 7001 sees 7004 connected within 30s",
     ];
-    goes_well(&CLUSTER, &back);
+    assert_passes(&CLUSTER, &back);
     let cut_off = ["partition 7003 | rest", "wait until 7000 sees 7003 fail within 20s"];
-    goes_well(&CLUSTER, &[&back[..], &cut_off[..]].concat());
+    assert_passes(&CLUSTER, &[&back[..], &cut_off[..]].concat());
 }
 
 #[test]
-fn a_node_at_the_address_of_another_is_not_taken_for_it() {
-    goes_well(
+fn node_at_a_reused_address_is_not_mistaken_for_the_old_one() {
+    assert_passes(
         &CLUSTER,
         &[
             "kill 7003 7004",

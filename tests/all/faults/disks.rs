@@ -2,7 +2,7 @@
 
 use redis_cluster_sim::runner::record::Ending;
 
-use super::{fails, goes_well, run};
+use super::{assert_fails, assert_passes, run};
 use crate::common;
 
 /// Returns a scenario header for three masters with one replica each, with AOF enabled and the
@@ -13,8 +13,8 @@ fn cluster(appendfsync: &str, disk: &str) -> String {
 }
 
 /// Returns how many of three writes survive a power loss right after the last one.
-fn left(appendfsync: &str, disk: &str) -> usize {
-    let printed = goes_well(
+fn surviving_writes(appendfsync: &str, disk: &str) -> usize {
+    let printed = assert_passes(
         &cluster(appendfsync, disk),
         &[
             "send via 7000 set {06S}first v",
@@ -31,21 +31,21 @@ fn left(appendfsync: &str, disk: &str) -> usize {
 }
 
 #[test]
-fn a_power_failure_loses_of_the_append_only_file_what_was_not_synced() {
-    assert_eq!(left("always", ""), 3);
-    assert_eq!(left("everysec", ""), 2, "the last write should not be synced yet");
-    assert_eq!(left("no", ""), 0);
+fn power_loss_drops_unsynced_aof_writes() {
+    assert_eq!(surviving_writes("always", ""), 3);
+    assert_eq!(surviving_writes("everysec", ""), 2, "the last write should not be synced yet");
+    assert_eq!(surviving_writes("no", ""), 0);
 }
 
 #[test]
-fn a_power_failure_that_loses_nothing_and_a_disk_that_lies_are_a_matter_of_switches() {
-    assert_eq!(left("no", "loses-unsynced = false"), 3);
-    assert_eq!(left("always", "syncs = false"), 0);
+fn disk_options_control_what_a_power_loss_drops() {
+    assert_eq!(surviving_writes("no", "loses-unsynced = false"), 3);
+    assert_eq!(surviving_writes("always", "syncs = false"), 0);
 }
 
 #[test]
 fn a_kill_loses_nothing_of_the_append_only_file() {
-    goes_well(
+    assert_passes(
         &cluster("no", ""),
         &["send via 7000 set {06S}k v", "kill 7000", "start 7000", "expect 7000 {06S}k = v"],
     );
@@ -62,17 +62,17 @@ const POWER_FAILS: [&str; 5] = [
 
 #[test]
 fn a_torn_write_is_found_at_the_next_start() {
-    goes_well(&cluster("always", ""), &POWER_FAILS);
+    assert_passes(&cluster("always", ""), &POWER_FAILS);
     let (ending, printed, failure) = run(&cluster("always", "torn-writes = true"), &POWER_FAILS);
     assert_eq!(ending, Ending::Impossible, "{printed}");
     assert!(failure.contains("corrupted cluster config file"), "{failure}");
 }
 
 #[test]
-fn output_that_does_not_wait_for_the_disk_has_left_before_the_vote_is_on_it_0_1_2() {
+fn vote_is_sent_before_fsync_without_save_first_0_1_2() {
     let won = |disk: &str| {
         let steps = [&POWER_FAILS[1..4], &["wait 1s", "log 7003"]].concat();
-        let printed = goes_well(&cluster("always", disk), &steps);
+        let printed = assert_passes(&cluster("always", disk), &steps);
         printed.contains("Failover election won")
     };
     assert!(!won("save-first = true"), "7001 should die before sending its vote");
@@ -82,7 +82,7 @@ fn output_that_does_not_wait_for_the_disk_has_left_before_the_vote_is_on_it_0_1_
 #[test]
 fn all_disks_may_be_slow_from_the_beginning() {
     let promoted = |disk: &str| {
-        goes_well(
+        assert_passes(
             &cluster("everysec", disk),
             &["kill 7000", "wait until 7001 sees 7000 fail", "wait until 7003 info role = master"],
         )
@@ -97,7 +97,7 @@ fn all_disks_may_be_slow_from_the_beginning() {
 }
 
 #[test]
-fn a_disk_that_is_slow_no_more_is_as_all_disks_are() {
+fn slow_disk_0ms_restores_the_default_sync_time() {
     let steps = |takes: &[&str]| -> Vec<String> {
         let save = "send on 7000 cluster saveconfig".to_owned();
         let slow = |takes: &&str| [format!("slow disk 7000 {takes}"), save.clone()];
@@ -106,7 +106,7 @@ fn a_disk_that_is_slow_no_more_is_as_all_disks_are() {
     let took = |disk: &str, takes: &[&str]| -> Vec<u64> {
         let steps = steps(takes);
         let steps: Vec<&str> = steps.iter().map(String::as_str).collect();
-        let printed = goes_well(&cluster("everysec", disk), &steps);
+        let printed = assert_passes(&cluster("everysec", disk), &steps);
         let saves = printed.lines().filter(|line| line.contains("saveconfig"));
         let millis = |line: &str| {
             let took = line.rsplit_once('(').and_then(|(_, took)| took.strip_suffix("ms)"));
@@ -119,20 +119,20 @@ fn a_disk_that_is_slow_no_more_is_as_all_disks_are() {
     let default = "sync-takes = \"50ms\"";
     assert_eq!(took(default, &["200ms", "0ms", "90ms"]), [50, 200, 50, 90]);
 
-    let vain = |disk: &str, takes: &[&str], already: &str| {
+    let assert_redundant = |disk: &str, takes: &[&str], already: &str| {
         let steps = steps(takes);
         let steps: Vec<&str> = steps.iter().map(String::as_str).collect();
         let (ending, printed, failure) = run(&cluster("everysec", disk), &steps);
         let last = takes.last().unwrap();
-        let said = format!(
+        let expected = format!(
             "this step has no effect: a disk sync on node 7000 already takes {already} at `slow disk 7000 {last}`"
         );
-        assert_eq!((ending, failure), (Ending::Impossible, said), "{printed}");
+        assert_eq!((ending, failure), (Ending::Impossible, expected), "{printed}");
     };
-    vain("", &["0ms"], "about 1ms");
-    vain("", &["200ms", "200ms"], "200ms");
-    vain(default, &["0ms"], "50ms");
-    vain(default, &["50ms"], "50ms");
+    assert_redundant("", &["0ms"], "about 1ms");
+    assert_redundant("", &["200ms", "200ms"], "200ms");
+    assert_redundant(default, &["0ms"], "50ms");
+    assert_redundant(default, &["50ms"], "50ms");
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn a_write_that_is_always_synced_waits_for_a_slow_disk() {
             "send via 7000 set {06S}k v",
             "send on 7000 cluster saveconfig",
         ];
-        let printed = goes_well(&cluster(appendfsync, ""), &steps);
+        let printed = assert_passes(&cluster(appendfsync, ""), &steps);
         let line = printed.lines().find(|line| line.contains("send via")).unwrap().to_owned();
         line.rsplit_once('(').is_some_and(|(_, took)| took.starts_with("30"))
     };
@@ -153,7 +153,7 @@ fn a_write_that_is_always_synced_waits_for_a_slow_disk() {
 
 #[test]
 fn a_node_starts_again_with_the_data_of_an_old_snapshot() {
-    goes_well(
+    assert_passes(
         &cluster("always", ""),
         &[
             "send via 7000 set {06S}k old",
@@ -170,8 +170,8 @@ fn a_node_starts_again_with_the_data_of_an_old_snapshot() {
 }
 
 #[test]
-fn a_snapshot_brings_an_old_view_of_the_cluster_back_which_the_others_correct() {
-    let printed = goes_well(
+fn restored_node_corrects_its_stale_view() {
+    let printed = assert_passes(
         &cluster("always", ""),
         &[
             "send on 7000 cluster saveconfig",
@@ -197,8 +197,8 @@ fn a_snapshot_brings_an_old_view_of_the_cluster_back_which_the_others_correct() 
 }
 
 #[test]
-fn a_node_with_an_empty_disk_knows_nobody_and_nothing() {
-    goes_well(
+fn node_with_an_empty_disk_has_no_peers_or_keys() {
+    assert_passes(
         &cluster("always", ""),
         &[
             "send via 7000 set {06S}k v",
@@ -212,14 +212,14 @@ fn a_node_with_an_empty_disk_knows_nobody_and_nothing() {
 }
 
 #[test]
-fn a_disk_that_is_so_already_is_not_restored_or_emptied() {
+fn redundant_restore_or_lose_disk_is_an_error() {
     let cannot = "cannot apply this fault to node 7000: ";
-    fails(
+    assert_fails(
         &["snapshot 7000", "kill 7000", "restore 7000"],
         Ending::Impossible,
         &format!("{cannot}the node's disk has not changed since the snapshot at `restore 7000`"),
     );
-    fails(
+    assert_fails(
         &["kill 7000", "lose disk 7000", "lose disk 7000"],
         Ending::Impossible,
         &format!("{cannot}the node's disk is already empty at `lose disk 7000`"),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use redis_cluster_sim::runner::record::Ending;
 
-use super::{CLUSTER, goes_well, run};
+use super::{CLUSTER, assert_passes, run};
 use crate::common;
 
 /// Parses `HH:MM:SS.mmm` into milliseconds since midnight.
@@ -16,7 +16,7 @@ fn millis(time: &str) -> u64 {
 }
 
 /// Returns the time of a step in the transcript, in milliseconds since midnight.
-fn done(printed: &str, step: &str) -> u64 {
+fn step_time(printed: &str, step: &str) -> u64 {
     let is_it = |line: &&str| line.split(' ').skip(2).collect::<Vec<_>>().join(" ") == step;
     millis(printed.lines().find(is_it).unwrap().split(' ').nth(1).unwrap())
 }
@@ -36,7 +36,7 @@ fn first(lines: &[(String, u64, String)], since: u64, text: &str) -> Option<u64>
 }
 
 #[test]
-fn a_peer_that_can_reach_me_is_never_pfail_6_1() {
+fn peer_with_inbound_traffic_is_never_pfail_6_1() {
     // 7001 announces a bus port that nothing listens on. Its peers cannot connect to it, but still
     // receive its packets.
     let unreachable = "send on 7001 config set cluster-announce-bus-port 17999";
@@ -51,16 +51,16 @@ fn a_peer_that_can_reach_me_is_never_pfail_6_1() {
             assert!(failure.starts_with("timed out after 30s"), "seed {seed}: {failure}");
         }
         let fail = "wait until 7000 sees 7001 fail within 10s";
-        goes_well(&head, &[unreachable, "wait 10s", "kill 7001", fail]);
+        assert_passes(&head, &[unreachable, "wait 10s", "kill 7001", fail]);
     }
 }
 
 #[test]
-fn a_restarted_master_with_slots_says_ok_after_2_s_6_6() {
+fn restarted_master_with_slots_is_ok_after_2s_6_6() {
     for seed in 0..100 {
         let head = format!("seed = {seed}\n{}", CLUSTER.replace("= 2000", "= 15000"));
         let steps = ["stop 7000", "log 7000", "start 7000", "wait until 7000 state ok", "log 7000"];
-        let lines = lines(&goes_well(&head, &steps));
+        let lines = lines(&assert_passes(&head, &steps));
         let mut starts = lines.iter().filter(|(_, _, text)| text.contains("Redis is starting"));
         let began = starts.next_back().unwrap().1;
         let took = first(&lines, began, "Cluster state changed: ok").unwrap() - began;
@@ -80,19 +80,19 @@ struct Flip {
 }
 
 /// Isolates a node for 19 s with a node timeout of 3 s, and heals the partition. Then runs the
-/// steps in `behind_heal`, waits 40 s, and returns every period of `cluster_state:fail` that began
+/// steps in `after_heal`, waits 40 s, and returns every period of `cluster_state:fail` that began
 /// after the heal.
-fn flips_after_a_heal(network: &str, seed: u64, node: &str, behind_heal: &[&str]) -> Vec<Flip> {
+fn flips_after_a_heal(network: &str, seed: u64, node: &str, after_heal: &[&str]) -> Vec<Flip> {
     let head = format!("seed = {seed}\n{network}\n{}", CLUSTER.replace("= 2000", "= 3000"));
     let others: Vec<String> =
         (7000..7006).map(|port| port.to_string()).filter(|port| port != node).collect();
     let cut = format!("partition {node} | rest");
     let (of_node, of_others) = (format!("log {node}"), format!("log {}", others.join(" ")));
     let mut steps = vec!["wait 3s..4s", &cut, "wait 19s", &of_others, "heal"];
-    steps.extend(behind_heal);
+    steps.extend(after_heal);
     steps.extend(["wait 40s", &of_node, "note others", &of_others]);
-    let printed = goes_well(&head, &steps);
-    let heal = done(&printed, "heal");
+    let printed = assert_passes(&head, &steps);
+    let heal = step_time(&printed, "heal");
     let (of_node, of_others) = printed.split_once("# others").unwrap();
     let mut flips = Vec::new();
     for (healed, log) in [(true, of_node), (false, of_others)] {
@@ -116,7 +116,7 @@ fn flips_after_a_heal(network: &str, seed: u64, node: &str, behind_heal: &[&str]
 /// after the heal, when TCP retransmitted, and lasted 39 to 1,350 ms, until the next packet from a
 /// master.
 #[track_caller]
-fn are_as_measured(flips: &[Flip]) {
+fn assert_like_real(flips: &[Flip]) {
     assert!(flips.iter().all(|flip| (5_000..10_000).contains(&flip.after_ms)), "{flips:?}");
     let mut lasted: Vec<u64> = flips.iter().map(|flip| flip.lasted_ms).collect();
     lasted.sort_unstable();
@@ -130,7 +130,7 @@ fn are_as_measured(flips: &[Flip]) {
 /// replica. The old master then sees no owner for its former slots until the next packet from the
 /// new master. This happened in all 12 real heals, and no other node changed state.
 #[test]
-fn stale_packets_make_a_healed_master_say_fail_once_more_and_nobody_else_3_9_2() {
+fn stale_packets_take_only_the_healed_master_down_again_3_9_2() {
     let is_replica = ["wait until 7000 info role = slave within 5s"];
     let mut all = Vec::new();
     for seed in 0..40 {
@@ -144,14 +144,14 @@ fn stale_packets_make_a_healed_master_say_fail_once_more_and_nobody_else_3_9_2()
         let without = flips_after_a_heal(without, seed, "7000", &is_replica);
         assert!(without.is_empty(), "seed {seed}: without stale packets: {without:?}");
     }
-    are_as_measured(&all);
+    assert_like_real(&all);
 }
 
 /// A partitioned replica is promoted soon after the heal, and then its delayed packets arrive. They
 /// describe it as a replica, so its peers unassign its slots until they receive a newer packet.
 /// This happened on all five peers in all 12 real heals.
 #[test]
-fn stale_packets_of_a_new_master_make_all_others_say_fail_once_more_3_9_2() {
+fn stale_packets_from_a_new_master_take_its_peers_down_again_3_9_2() {
     let promoted = [
         "wait 2s",
         "send on 7003 cluster failover force",
@@ -174,7 +174,7 @@ fn stale_packets_of_a_new_master_make_all_others_say_fail_once_more_3_9_2() {
         let without = stale("[network]\norphans = false\n", seed);
         assert!(without.is_empty(), "seed {seed}: without stale packets: {without:?}");
     }
-    are_as_measured(&all);
+    assert_like_real(&all);
 }
 
 /// Returns the time and log message (which includes the epoch) of each election in a log.
@@ -186,7 +186,7 @@ fn elections(log: &str) -> Vec<(u64, String)> {
 
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all faults:: -- --ignored"]
-fn two_replicas_may_ask_in_the_same_epoch_and_the_loser_comes_back_after_4_timeouts_8_2() {
+fn loser_of_a_tied_election_retries_after_4_timeouts_8_2() {
     let (mut waits, mut ties) = (Vec::new(), 0);
     for seed in 0..100 {
         let cluster = CLUSTER.replace("= 2000", "= 1000").replace("masters = 3", "masters = 7");
@@ -201,7 +201,7 @@ fn two_replicas_may_ask_in_the_same_epoch_and_the_loser_comes_back_after_4_timeo
             "note next",
             "log 7009",
         ];
-        let printed = goes_well(&head, &steps);
+        let printed = assert_passes(&head, &steps);
         let all: Vec<_> = printed.rsplitn(4, "# next").map(elections).collect();
         let is_tied = |at: usize| {
             let mut others = all.iter().enumerate().filter(|(other, _)| *other != at);

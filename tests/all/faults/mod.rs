@@ -1,6 +1,6 @@
 //! Tests of the fault steps in scenarios and their effects on a cluster.
 
-mod beside;
+mod background;
 mod composed;
 mod disks;
 mod measured;
@@ -33,21 +33,21 @@ fn run(head: &str, steps: &[&str]) -> (Ending, String, String) {
 }
 
 #[track_caller]
-fn goes_well(head: &str, steps: &[&str]) -> String {
+fn assert_passes(head: &str, steps: &[&str]) -> String {
     let (ending, printed, failure) = run(head, steps);
     assert_eq!(ending, Ending::Done, "{printed}\n{failure}");
     printed
 }
 
 #[track_caller]
-fn fails(steps: &[&str], with: Ending, failure: &str) {
-    let (ending, printed, said) = run(&CLUSTER, steps);
-    assert_eq!((ending, said.as_str()), (with, failure), "{printed}");
+fn assert_fails(steps: &[&str], expected: Ending, failure: &str) {
+    let (ending, printed, actual) = run(&CLUSTER, steps);
+    assert_eq!((ending, actual.as_str()), (expected, failure), "{printed}");
 }
 
 #[test]
-fn a_zone_stands_for_its_nodes_and_keeps_replicas_from_their_masters() {
-    goes_well(
+fn zone_selects_its_nodes_and_separates_replicas_from_masters() {
+    assert_passes(
         &CLUSTER,
         &[
             "kill zone a",
@@ -58,7 +58,7 @@ fn a_zone_stands_for_its_nodes_and_keeps_replicas_from_their_masters() {
             "wait until cluster ok within 10s",
         ],
     );
-    goes_well(
+    assert_passes(
         &CLUSTER,
         &[
             "partition zone a | zone b zone c",
@@ -77,7 +77,7 @@ fn a_host_dies_with_all_its_nodes() {
         .map(|port| format!("[[node]]\nport = {port}\nhost = \"h{}\"\n", (port - 7000) / 2))
         .collect();
     let head = format!("{nodes}\n[script]\nsteps = ");
-    goes_well(
+    assert_passes(
         &head,
         &[
             "start all",
@@ -90,9 +90,9 @@ fn a_host_dies_with_all_its_nodes() {
 }
 
 #[test]
-fn nobody_hears_that_a_machine_has_lost_its_power() {
+fn power_loss_does_not_close_connections() {
     let timeline = |verb: &str| {
-        goes_well(
+        assert_passes(
             &CLUSTER,
             &[
                 verb,
@@ -109,8 +109,8 @@ fn nobody_hears_that_a_machine_has_lost_its_power() {
 }
 
 #[test]
-fn one_path_is_mended_alone() {
-    goes_well(
+fn heal_restores_a_single_path() {
+    assert_passes(
         &CLUSTER,
         &[
             "cut 7001 7002 -> 7000",
@@ -135,7 +135,7 @@ fn a_clock_that_jumps_or_drifts_shows_in_the_log() {
         "log 7000 7001 7002",
     ];
     let text = format!("seed = 1\nstart = 2021-05-27T00:00:00Z\n{}", *CLUSTER);
-    let printed = goes_well(&text, &steps);
+    let printed = assert_passes(&text, &steps);
     let times: Vec<&str> = printed
         .lines()
         .filter(|line| line.contains("User requested shutdown"))
@@ -152,8 +152,8 @@ fn a_clock_that_jumps_or_drifts_shows_in_the_log() {
 }
 
 #[test]
-fn what_changes_nothing_cannot_be_done() {
-    let impossible = |steps: &[&str], failure: &str| fails(steps, Ending::Impossible, failure);
+fn redundant_faults_are_errors() {
+    let impossible = |steps: &[&str], failure: &str| assert_fails(steps, Ending::Impossible, failure);
     impossible(
         &["cut 7000 -> 7001", "wait 1s", "cut 7000 -> 7001"],
         "this step has no effect: all these paths are already cut at `cut 7000 -> 7001`",
@@ -181,32 +181,32 @@ fn what_changes_nothing_cannot_be_done() {
 }
 
 #[test]
-fn a_fault_that_nothing_met_has_failed() {
+fn fault_that_affects_no_traffic_fails_the_run() {
     let idle =
         "this fault had no effect: nothing was sent on these paths while the fault was active at ";
-    fails(
+    assert_fails(
         &["kill 7000 7001", "wait 30s", "cut 7000 -> 7001", "wait 30s"],
         Ending::Unexpected,
         &format!("{idle}`cut 7000 -> 7001`"),
     );
-    fails(
+    assert_fails(
         &["partition zone a | rest", "heal"],
         Ending::Unexpected,
         &format!("{idle}`partition zone a | rest`"),
     );
-    fails(&["drop 5% 7000 -> 7001"], Ending::Unexpected, &format!("{idle}`drop 5% 7000 -> 7001`"));
-    goes_well(&CLUSTER, &["drop 7000 -> 7001 5%", "wait 3s"]);
+    assert_fails(&["drop 5% 7000 -> 7001"], Ending::Unexpected, &format!("{idle}`drop 5% 7000 -> 7001`"));
+    assert_passes(&CLUSTER, &["drop 7000 -> 7001 5%", "wait 3s"]);
 }
 
 #[test]
-fn a_lost_fail_message_leaves_its_receiver_to_its_own_opinion() {
+fn dropped_fail_message_delays_fail_on_the_receiver() {
     let mut steps = vec![
         "kill 7000",
         "wait until 7001 sees 7000 fail within 10s",
         "wait 10ms",
         "expect 7004 sees 7000 fail",
     ];
-    goes_well(&CLUSTER, &steps);
+    assert_passes(&CLUSTER, &steps);
     steps.splice(0..0, ["drop 1 FAIL 7001 7002 7003 7005 -> 7004"]);
     let (ending, printed, failure) = run(&CLUSTER, &steps);
     assert_eq!(ending, Ending::Unexpected, "{printed}");
@@ -215,8 +215,8 @@ fn a_lost_fail_message_leaves_its_receiver_to_its_own_opinion() {
 
 #[test]
 fn a_held_message_is_released_once() {
-    goes_well(&CLUSTER, &["hold PING 7001 -> 7002", "wait 3s", "release 7001 -> 7002"]);
-    fails(
+    assert_passes(&CLUSTER, &["hold PING 7001 -> 7002", "wait 3s", "release 7001 -> 7002"]);
+    assert_fails(
         &["hold PING 7001 -> 7002", "wait 3s", "release 7001 -> 7002", "release 7001 -> 7002"],
         Ending::Impossible,
         "this step has no effect: no messages are held on this path at `release 7001 -> 7002`",
@@ -224,35 +224,35 @@ fn a_held_message_is_released_once() {
 }
 
 #[test]
-fn what_was_to_be_hit_and_never_came_is_said_with_its_place() {
+fn fault_that_never_triggers_is_reported_with_its_location() {
     let no = "this fault had no effect";
-    fails(
+    assert_fails(
         &["drop 3 FAIL 7001 -> 7002", "wait 5s"],
         Ending::Unexpected,
         &format!("{no}: 3 of these messages were never sent at `drop 3 FAIL 7001 -> 7002`"),
     );
-    fails(
+    assert_fails(
         &["hold AUTH-REQ 7001 -> 7002", "wait 5s"],
         Ending::Unexpected,
         &format!("{no}: no such message was sent at `hold AUTH-REQ 7001 -> 7002`"),
     );
-    fails(
+    assert_fails(
         &["crash 7001 after vote", "wait 5s"],
         Ending::Unexpected,
         &format!("{no}: the node never reached this point at `crash 7001 after vote`"),
     );
-    fails(
+    assert_fails(
         &["slow disk 7001 50ms", "wait 5s"],
         Ending::Unexpected,
         &format!("{no}: the node never synced to disk during the fault at `slow disk 7001 50ms`"),
     );
-    fails(
+    assert_fails(
         &["drop 3 PING 7001 -> 7002", "drop 1 PING 7001 -> 7002"],
         Ending::Impossible,
         "cannot apply this fault to node 7001: an earlier step is already waiting for these messages at \
          `drop 1 PING 7001 -> 7002`",
     );
-    fails(
+    assert_fails(
         &["crash 7001 after vote", "crash 7001 before save"],
         Ending::Impossible,
         "cannot apply this fault to node 7001: an earlier step is already waiting for the node to \
@@ -261,8 +261,8 @@ fn what_was_to_be_hit_and_never_came_is_said_with_its_place() {
 }
 
 #[test]
-fn a_flapping_or_swizzled_network_is_whole_in_the_end() {
-    goes_well(
+fn cluster_recovers_after_flap_and_swizzle() {
+    assert_passes(
         &CLUSTER,
         &[
             "flap zone a | rest every 3s for 11s",
@@ -277,7 +277,7 @@ fn a_flapping_or_swizzled_network_is_whole_in_the_end() {
 /// Triggers an election for the replica of 7000, during which `fault` kills the voter 7001. Returns
 /// the `lastVoteEpoch` left in the nodes.conf of 7001.
 fn last_vote_after(fault: &str) -> String {
-    let printed = goes_well(
+    let printed = assert_passes(
         &CLUSTER,
         &[
             "send on 7001 cluster saveconfig",
@@ -294,7 +294,7 @@ fn last_vote_after(fault: &str) -> String {
 }
 
 #[test]
-fn a_crash_between_voting_and_syncing_leaves_what_was_written_0_1_2() {
+fn crash_point_decides_whether_a_vote_persists_0_1_2() {
     assert_eq!(last_vote_after("crash 7001 after vote"), "0", "the vote is not written yet");
     assert_eq!(last_vote_after("crash 7001 before fsync"), "7", "the vote is in the page cache");
     assert_eq!(last_vote_after("power-off 7001 before fsync"), "0", "the page cache is lost");
@@ -307,7 +307,7 @@ fn a_vote_waits_for_a_slow_disk_0_1_2() {
         let mut steps = faults.to_vec();
         steps.extend(["kill 7000", "wait until 7001 sees 7000 fail within 10s"]);
         steps.extend(["wait until 7003 info role = master within 20s", "log 7001 7003"]);
-        let printed = goes_well(&CLUSTER, &steps);
+        let printed = assert_passes(&CLUSTER, &steps);
         let at = |text: &str| {
             let line = printed.lines().find(|line| line.contains(text)).unwrap();
             let time = line.split_whitespace().nth(4).unwrap();
@@ -322,8 +322,8 @@ fn a_vote_waits_for_a_slow_disk_0_1_2() {
 }
 
 #[test]
-fn a_node_without_its_nodes_conf_is_another_node() {
-    let printed = goes_well(
+fn node_without_nodes_conf_gets_a_new_id() {
+    let printed = assert_passes(
         &CLUSTER,
         &[
             "redis-cli -p 7000 cluster saveconfig",
@@ -352,7 +352,7 @@ fn a_node_with_a_torn_nodes_conf_refuses_to_start() {
 
 #[test]
 fn a_node_that_was_moved_is_found_at_its_new_address() {
-    goes_well(
+    assert_passes(
         &CLUSTER,
         &[
             "kill 7003",
@@ -363,12 +363,12 @@ fn a_node_that_was_moved_is_found_at_its_new_address() {
             "expect on 7003 ping = PONG",
         ],
     );
-    fails(
+    assert_fails(
         &["kill 7003 7004", "move 7004 to 127.0.0.1:7003", "start 7004", "start 7003"],
         Ending::Impossible,
         "cannot apply this fault to node 7003: the address is in use by another running node at `start 7003`",
     );
-    fails(
+    assert_fails(
         // Validation cannot detect this conflict, because 7001 is started by a delayed step.
         &["kill 7001 7003", "after 1s start 7001", "wait 3s", "move 7003 to 127.0.0.1:7001"],
         Ending::Impossible,

@@ -2,11 +2,11 @@
 
 use redis_cluster_sim::runner::record::Ending;
 
-use super::{CLUSTER, fails, goes_well};
+use super::{CLUSTER, assert_fails, assert_passes};
 
 #[test]
-fn a_machine_that_reboots_is_silent_until_its_server_starts_by_itself_three_minutes_later() {
-    goes_well(
+fn reboot_restarts_the_server_after_three_minutes() {
+    assert_passes(
         &CLUSTER,
         &[
             "let master = owner of slot 0",
@@ -22,16 +22,16 @@ fn a_machine_that_reboots_is_silent_until_its_server_starts_by_itself_three_minu
 }
 
 #[test]
-fn a_server_has_saved_its_keys_when_its_machine_reboots() {
-    let keys = |fault: &str, there: &str| {
-        goes_well(
+fn reboot_saves_the_dataset() {
+    let keys = |fault: &str, expectation: &str| {
+        assert_passes(
             "[config]\ncluster-node-timeout = 60000\n[cluster]\nmasters = 3\nformed = true\n[script]\nsteps = ",
             &[
                 "send via 7000 set key Hello",
                 fault,
                 "wait 12s",
                 "wait until cluster ok within 1m",
-                there,
+                expectation,
             ],
         );
     };
@@ -40,8 +40,8 @@ fn a_server_has_saved_its_keys_when_its_machine_reboots() {
 }
 
 #[test]
-fn a_reboot_is_done_beside_the_script_and_wakes_a_paused_server() {
-    goes_well(
+fn delayed_reboot_also_restarts_a_paused_server() {
+    assert_passes(
         &CLUSTER,
         &[
             "pause 7001",
@@ -57,9 +57,9 @@ fn a_reboot_is_done_beside_the_script_and_wakes_a_paused_server() {
 }
 
 #[test]
-fn a_machine_whose_server_has_died_can_be_rebooted_and_one_without_power_cannot() {
-    goes_well(&CLUSTER, &["kill 7001", "reboot 7001 for 5s", "wait 6s", "expect 7001 running"]);
-    fails(
+fn reboot_needs_power_but_no_running_server() {
+    assert_passes(&CLUSTER, &["kill 7001", "reboot 7001 for 5s", "wait 6s", "expect 7001 running"]);
+    assert_fails(
         &["power-off 7001", "reboot 7001"],
         Ending::Impossible,
         "cannot apply this fault to node 7001: the node's machine is powered off at `reboot 7001`",

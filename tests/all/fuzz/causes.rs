@@ -1,7 +1,7 @@
 //! Tests that a finding is attributed to the version rule that fixes it.
 
-use redis_cluster_sim::fuzz::campaign::{Campaign, Cut};
-use redis_cluster_sim::fuzz::cause::{BreachCause, BreachOrigin, RuleChange};
+use redis_cluster_sim::fuzz::campaign::{Campaign, ShrinkCache};
+use redis_cluster_sim::fuzz::cause::{ViolationCause, ViolationOrigin, RuleChange};
 use redis_cluster_sim::fuzz::known::Weakness;
 use redis_cluster_sim::fuzz::profile::Profile;
 use redis_cluster_sim::fuzz::trial;
@@ -13,7 +13,7 @@ use crate::common;
 
 /// Returns the origin of a scenario's violation. If there are several violations, picks the one
 /// named in the title, or else the first violation of an invariant that the scenario checks.
-fn origin(folder: &str, name: &str, overrides: &[String]) -> BreachOrigin {
+fn origin(folder: &str, name: &str, overrides: &[String]) -> ViolationOrigin {
     let bytes = std::fs::read(common::path(&format!("{folder}/{name}.toml"))).unwrap();
     let file = scenario::parse(name, &bytes, overrides).unwrap();
     let plan = trial::load(&file).unwrap();
@@ -23,18 +23,18 @@ fn origin(folder: &str, name: &str, overrides: &[String]) -> BreachOrigin {
     let named = broken.iter().find(|broken| broken.to_string() == title);
     let first = || broken.iter().find(|broken| expected.contains(&broken.invariant));
     let target = named.or_else(first).unwrap();
-    BreachOrigin::of(&file, target)
+    ViolationOrigin::of(&file, target)
 }
 
 #[test]
 #[ignore = "runs each weakness hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn each_weakness_of_the_collection_is_known() {
+fn every_collected_weakness_has_a_known_cause() {
     let mut unknown = Vec::new();
     for entry in std::fs::read_dir(common::path("scenarios/found")).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap().to_string_lossy().into_owned();
         let cause = origin("scenarios/found", &name, &[]).cause;
-        if !matches!(cause, BreachCause::Known(_)) {
+        if !matches!(cause, ViolationCause::Known(_)) {
             unknown.push(format!("{name}: {cause}"));
         }
     }
@@ -43,8 +43,8 @@ fn each_weakness_of_the_collection_is_known() {
 
 #[test]
 #[ignore = "runs each case hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn a_cause_is_known_also_if_it_is_rare_or_not_the_only_one() {
-    for (name, ends) in [
+fn rare_and_competing_causes_are_attributed() {
+    for (name, fix) in [
         ("data_of_another_node", "+replicas-know-their-master"),
         // If 7001 restarted later, it would already be gone when it is replaced in its own epoch.
         ("epoch_dies_with_its_master", "+epochs-are-told"),
@@ -83,12 +83,12 @@ fn a_cause_is_known_also_if_it_is_rare_or_not_the_only_one() {
         ("killed_after_setslot", "+moved-slots-are-synced"),
     ] {
         let cause = origin("tests/data/causes", name, &[]).cause;
-        assert_eq!(cause.to_string(), format!("known {ends}"), "{name}");
+        assert_eq!(cause.to_string(), format!("known {fix}"), "{name}");
     }
 }
 
 #[test]
-fn what_the_protocol_allows_breaks_no_invariant() {
+fn allowed_behaviour_violates_no_invariant() {
     for entry in std::fs::read_dir(common::path("tests/data/allowed")).unwrap() {
         let name = entry.unwrap().file_name().to_string_lossy().into_owned();
         let plan = common::load(&format!("tests/data/allowed/{name}"), &[]);
@@ -98,64 +98,64 @@ fn what_the_protocol_allows_breaks_no_invariant() {
 }
 
 #[test]
-fn a_takeover_is_named_also_if_its_replica_is_replaced_later() {
+fn takeover_is_blamed_even_if_its_winner_is_replaced() {
     let plan = common::load("tests/data/causes/takeover_wins_and_is_replaced.toml", &[]);
     let broken = trial::judge_to_the_end(&plan).broken;
     assert!(broken.iter().any(|it| it.to_string() == plan.header.title), "{broken:?}");
 }
 
 #[test]
-fn a_key_that_is_lost_on_its_way_to_another_master_is_explained() {
+fn key_lost_in_migration_is_a_known_weakness() {
     let plan = common::load("tests/data/causes/key_goes_to_a_replaced_master.toml", &[]);
     let broken = trial::judge_to_the_end(&plan).broken;
     assert!(broken.iter().any(|it| it.to_string() == plan.header.title), "{broken:?}");
-    assert!(broken.iter().all(|it| Weakness::that_breaks(it).is_some()), "{broken:?}");
+    assert!(broken.iter().all(|it| Weakness::limitation_for(it).is_some()), "{broken:?}");
 }
 
 #[test]
-fn limits_of_the_protocol_are_known_by_what_they_break() {
+fn protocol_limits_are_recognised_by_their_violation() {
     for name in ["failover_undoes_a_migration", "all_nodes_move"] {
         let plan = common::load(&format!("tests/data/causes/{name}.toml"), &[]);
         let broken = trial::judge_to_the_end(&plan).broken;
         let named = broken.iter().find(|it| it.to_string() == plan.header.title);
-        assert!(named.and_then(Weakness::that_breaks).is_some(), "{name}: {broken:?}");
+        assert!(named.and_then(Weakness::limitation_for).is_some(), "{name}: {broken:?}");
     }
 }
 
 #[test]
 #[ignore = "runs a weakness hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn a_rule_that_was_taken_out_of_a_version_is_new() {
+fn violation_from_a_removed_rule_is_reported_as_new() {
     let overrides = ["cluster.version=redis-7.0", "cluster.rules=[\"-slots-go-to-masters\"]"];
     let found = origin("scenarios/found", "replica_gets_slots", &overrides.map(str::to_owned));
     assert_eq!(
         found.cause,
-        BreachCause::Altered(RuleChange::named("+slots-go-to-masters").unwrap())
+        ViolationCause::Altered(RuleChange::named("+slots-go-to-masters").unwrap())
     );
     assert_eq!(found.versions, ["6.2.3"]);
 }
 
 #[test]
 #[ignore = "runs a weakness hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn a_limit_is_known_also_if_a_rule_is_missing_that_it_does_not_need() {
+fn protocol_limit_is_known_despite_an_unrelated_removed_rule() {
     let overrides = ["cluster.version=redis-7.2", "cluster.rules=[\"-forget-travels\"]"];
     let overrides = overrides.map(str::to_owned);
     let found = origin("tests/data/causes", "key_goes_to_a_replaced_master", &overrides);
-    assert!(matches!(found.cause, BreachCause::Known(limit) if limit.ends.is_none()), "{found:?}");
+    assert!(matches!(found.cause, ViolationCause::Known(limit) if limit.ends.is_none()), "{found:?}");
 }
 
 #[test]
 #[ignore = "shrinks test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn known_weaknesses_do_not_stand_in_front_of_others() {
+fn enabling_all_fixes_removes_most_known_findings() {
     let find = |rules: Vec<RuleChange>| {
         let mut profile = Profile::default();
         profile.rules = rules;
         let campaign = Campaign { profile, ground: None };
         let tally = campaign.run((0..60).map(Seed).collect::<Vec<_>>()).unwrap();
-        let findings = campaign.findings(&tally, &mut Cut::new(), || true);
-        let known = findings.iter().filter(|it| matches!(it.cause, BreachCause::Known(_))).count();
+        let findings = campaign.findings(&tally, &mut ShrinkCache::new(), || true);
+        let known = findings.iter().filter(|it| matches!(it.cause, ViolationCause::Known(_))).count();
         (known, tally.broken.values().map(|hits| hits.count).sum::<u64>())
     };
-    let ((known, breaches), (left, few)) =
-        (find(Vec::new()), find(RuleChange::remedies(Default::default())));
-    assert!(left * 3 < known && few * 3 < breaches, "{known}, {breaches}; {left}, {few}");
+    let ((known, violations), (known_left, violations_left)) =
+        (find(Vec::new()), find(RuleChange::fixes(Default::default())));
+    assert!(known_left * 3 < known && violations_left * 3 < violations, "{known}, {violations}; {known_left}, {violations_left}");
 }

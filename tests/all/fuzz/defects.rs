@@ -1,7 +1,7 @@
 //! Tests that the fuzzer finds each injected defect within the number of test cases that the manual
 //! states.
 
-use redis_cluster_sim::fuzz::campaign::{Campaign, Cut};
+use redis_cluster_sim::fuzz::campaign::{Campaign, ShrinkCache};
 use redis_cluster_sim::fuzz::known::Weakness;
 use redis_cluster_sim::fuzz::profile::Profile;
 use redis_cluster_sim::node::config::Defect;
@@ -46,7 +46,7 @@ const VIOLATION_IDS: &[(&str, &str)] = &[
 
 #[test]
 #[ignore = "runs hundreds of test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn each_breaks_what_the_manual_says_after_as_many_plans() {
+fn each_defect_is_found_as_the_manual_states() {
     let manual = std::fs::read_to_string(common::path("docs/invariants.md")).unwrap();
     let mut found = Vec::new();
     for line in manual.lines() {
@@ -74,11 +74,11 @@ fn each_breaks_what_the_manual_says_after_as_many_plans() {
 
 #[test]
 #[ignore = "shrinking is slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn what_takes_a_wrong_rule_is_no_known_weakness() {
+fn injected_defect_is_not_a_known_weakness() {
     let mut profile = Profile::default();
     profile.defects = vec![Defect::named("elections-keep-the-epoch").unwrap()];
     let campaign = Campaign { profile, ground: None };
     let tally = campaign.run([Seed(3)]).unwrap();
-    let findings = campaign.findings(&tally, &mut Cut::new(), || true);
+    let findings = campaign.findings(&tally, &mut ShrinkCache::new(), || true);
     assert!(!findings.is_empty() && findings.iter().all(|it| Weakness::of(it).is_none()));
 }

@@ -33,23 +33,23 @@ enum Subject {
     /// Output of a forked child process.
     Child,
     /// A role or shard change announced by the given peer.
-    News(char),
+    PeerUpdate(char),
     /// The given peer is reachable again. This is triggered by its PONG, whereas its role changes
     /// arrive in its PINGs.
-    Return(char),
+    PeerRecovered(char),
 }
 
 impl Subject {
     fn of(line: &str) -> Subject {
-        let says = |parts: &[&str]| parts.iter().any(|part| line.contains(part));
+        let contains_any = |parts: &[&str]| parts.iter().any(|part| line.contains(part));
         let node = || line.split("ode ").nth(1).and_then(|rest| rest.chars().next()).unwrap();
-        if says(&["Cluster state changed", "Cluster is currently down"]) {
+        if contains_any(&["Cluster state changed", "Cluster is currently down"]) {
             Subject::State
-        } else if says(&["Fork CoW", "BGSAVE done"]) {
+        } else if contains_any(&["Fork CoW", "BGSAVE done"]) {
             Subject::Child
-        } else if says(&["Clear FAIL state"]) {
-            Subject::Return(node())
-        } else if says(&[
+        } else if contains_any(&["Clear FAIL state"]) {
+            Subject::PeerRecovered(node())
+        } else if contains_any(&[
             " is now part of ",
             " is now a replica of ",
             " is no longer ",
@@ -57,7 +57,7 @@ impl Subject {
             "Mismatch in topology",
             "A failover occurred",
         ]) {
-            Subject::News(node())
+            Subject::PeerUpdate(node())
         } else {
             Subject::Itself
         }
@@ -65,7 +65,7 @@ impl Subject {
 }
 
 /// Lines that a simulated node may omit, or log at a different time.
-const LEFT_OUT: [&str; 8] = [
+const IGNORED: [&str; 8] = [
     // These depend on the host and the build.
     "monotonic clock",
     "WARNING Memory overcommit",
@@ -82,7 +82,7 @@ const LEFT_OUT: [&str; 8] = [
 ];
 
 /// Prefixes of the numbers that vary between sessions.
-const NUMBERS_BEHIND: [&str; 15] = [
+const NUMBER_PREFIXES: [&str; 15] = [
     // Properties of the build and the host.
     "commit=",
     "modified=",
@@ -140,7 +140,7 @@ fn normalise(logs: &Logs, first_port: u16) -> BTreeMap<&'static str, String> {
     let normal = |lines: &[String]| {
         let mut kept: Vec<(Subject, String)> = Vec::new();
         for line in lines.iter().filter_map(|line| normal_line(line, &names)) {
-            if LEFT_OUT.iter().any(|part| line.contains(part)) {
+            if IGNORED.iter().any(|part| line.contains(part)) {
                 continue;
             }
             if FAILED_ATTEMPT.iter().any(|part| line.contains(part)) {
@@ -151,8 +151,8 @@ fn normalise(logs: &Logs, first_port: u16) -> BTreeMap<&'static str, String> {
             let subject = Subject::of(&line);
             // Strip the role letter from the other subjects, because these lines may be logged
             // before or after the node becomes a replica.
-            let said = if subject == Subject::Itself { &line } else { &line[2..] };
-            kept.push((subject, said.to_owned()));
+            let text = if subject == Subject::Itself { &line } else { &line[2..] };
+            kept.push((subject, text.to_owned()));
         }
         kept.sort_by_key(|(subject, _)| *subject);
         kept.iter().map(|(subject, line)| format!("{subject:?}: {line}\n")).collect()
@@ -176,7 +176,7 @@ fn masked(line: &str, first_port: u16) -> String {
         let bare = word.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
         text += &if is_id(bare) { word.replace(bare, "ID") } else { word.to_owned() };
     }
-    for words in NUMBERS_BEHIND {
+    for words in NUMBER_PREFIXES {
         if let Some((before, rest)) = text.split_once(words) {
             let rest = rest.trim_start_matches(|c: char| c.is_ascii_hexdigit() || c == '.');
             text = format!("{before}{words}N{rest}");

@@ -1,6 +1,6 @@
 //! Tests that `sim diagnose` finds the problems of a cluster and suggests remedies that work.
 
-use redis_cluster_sim::diagnosis::{Diagnosis, Finding, Trouble, Way};
+use redis_cluster_sim::diagnosis::{Diagnosis, Finding, Problem, RemedyKind};
 use redis_cluster_sim::report::diagnosis::DiagnosisReport;
 
 /// Three masters with a replica each on three hosts.
@@ -28,7 +28,7 @@ fn changed(changes: &[(&str, &str)]) -> String {
 }
 
 /// Moves the `myself` flag to the node at `address`, as if that node had produced the listing.
-fn asked_at(text: &str, address: &str) -> String {
+fn as_listed_by(text: &str, address: &str) -> String {
     let flags = format!("{address} ");
     text.replace("myself,", "").replace(&flags, &format!("{flags}myself,"))
 }
@@ -47,14 +47,14 @@ fn in_one_line(text: &str) -> String {
 
 /// Asserts that there is exactly one finding, and returns its problem, its remedy and the printed
 /// report.
-fn only(text: &str) -> (Trouble, Way, String) {
+fn only_finding(text: &str) -> (Problem, RemedyKind, String) {
     let diagnosis = diagnosis(&[text]);
     let mut findings = diagnosis.findings();
-    let said = printed(&diagnosis, &findings);
-    assert_eq!(findings.len(), 1, "{said}");
+    let report = printed(&diagnosis, &findings);
+    assert_eq!(findings.len(), 1, "{report}");
     let finding = findings.remove(0);
-    let way = finding.remedy.unwrap_or_else(|| panic!("no remedy: {said}")).way;
-    (finding.trouble, way, said)
+    let way = finding.remedy.unwrap_or_else(|| panic!("no remedy: {report}")).way;
+    (finding.trouble, way, report)
 }
 
 const DOWN: (&str, &str) =
@@ -62,7 +62,7 @@ const DOWN: (&str, &str) =
 
 #[test]
 fn a_healthy_cluster_gets_one_line() {
-    let diagnosis = diagnosis(&[HEALTHY, &asked_at(HEALTHY, "10.0.0.2:6379@16379")]);
+    let diagnosis = diagnosis(&[HEALTHY, &as_listed_by(HEALTHY, "10.0.0.2:6379@16379")]);
     assert_eq!(diagnosis.findings(), []);
     assert_eq!(printed(&diagnosis, &[]).lines().count(), 1);
 }
@@ -72,58 +72,58 @@ fn a_dead_master_without_replicas_has_to_start_again() {
     let text = changed(&[DOWN, ("16380 slave 2222", "16380 slave,fail 2222")]);
     let diagnosis = diagnosis(&[&text]);
     let findings = diagnosis.findings();
-    let said = printed(&diagnosis, &findings);
-    assert!(matches!(findings[0].trouble, Trouble::NoHeir(_)), "{said}");
-    assert_eq!(findings[0].remedy.as_ref().map(|remedy| remedy.way), Some(Way::Start));
+    let report = printed(&diagnosis, &findings);
+    assert!(matches!(findings[0].trouble, Problem::NoHeir(_)), "{report}");
+    assert_eq!(findings[0].remedy.as_ref().map(|remedy| remedy.way), Some(RemedyKind::Start));
     assert!(
-        in_one_line(&said).starts_with(
+        in_one_line(&report).starts_with(
             "1. Slots 5461-10922 are unavailable: 10.0.0.2:6379 and 10.0.0.3:6380 are down (a master and its \
              replica). Restart them."
         ),
-        "{said}"
+        "{report}"
     );
 }
 
 #[test]
 fn without_a_majority_a_replica_is_promoted_by_force() {
     let third = ("16379 master - 0 1 3 connected", "16379 master,fail - 1 1 3 disconnected");
-    let (trouble, way, said) = only(&changed(&[DOWN, third]));
-    assert!(matches!(trouble, Trouble::NoMajority { of: 3, .. }), "{said}");
-    assert_eq!(way, Way::TakeOver);
-    assert!(said.contains("redis-cli -h 10.0.0.3 -p 6380 cluster failover takeover"), "{said}");
+    let (trouble, way, report) = only_finding(&changed(&[DOWN, third]));
+    assert!(matches!(trouble, Problem::NoMajority { of: 3, .. }), "{report}");
+    assert_eq!(way, RemedyKind::TakeOver);
+    assert!(report.contains("redis-cli -h 10.0.0.3 -p 6380 cluster failover takeover"), "{report}");
 }
 
 #[test]
 fn a_dead_master_with_a_replica_is_replaced() {
-    let (trouble, way, _) = only(&changed(&[DOWN]));
-    assert!(matches!(trouble, Trouble::NotReplacedYet(_)));
-    assert_eq!(way, Way::Wait);
+    let (trouble, way, _) = only_finding(&changed(&[DOWN]));
+    assert!(matches!(trouble, Problem::NotReplacedYet(_)));
+    assert_eq!(way, RemedyKind::Wait);
 }
 
 #[test]
 fn slots_without_an_owner_are_given_to_a_master() {
-    let (trouble, way, said) = only(&changed(&[("5461-10922", "5461-8000 8002-10922")]));
-    assert!(matches!(trouble, Trouble::Unowned(slots) if slots.len() == 1));
-    assert_eq!(way, Way::AddSlots);
-    assert!(said.contains("cluster addslots 8001"), "{said}");
+    let (trouble, way, report) = only_finding(&changed(&[("5461-10922", "5461-8000 8002-10922")]));
+    assert!(matches!(trouble, Problem::Unowned(slots) if slots.len() == 1));
+    assert_eq!(way, RemedyKind::AddSlots);
+    assert!(report.contains("cluster addslots 8001"), "{report}");
 }
 
 #[test]
-fn a_move_that_was_broken_off_is_finished() {
+fn interrupted_migration_is_fixed() {
     let to = "0-5460 [93->-2222222222222222222222222222222222222222]";
-    let (trouble, way, said) = only(&changed(&[("0-5460", to)]));
-    assert!(matches!(trouble, Trouble::OpenSlots(moves) if moves.len() == 1));
-    assert_eq!(way, Way::Fix);
-    assert!(said.contains("from 10.0.0.1:6379 to 10.0.0.2:6379"), "{said}");
+    let (trouble, way, report) = only_finding(&changed(&[("0-5460", to)]));
+    assert!(matches!(trouble, Problem::OpenSlots(moves) if moves.len() == 1));
+    assert_eq!(way, RemedyKind::Fix);
+    assert!(report.contains("from 10.0.0.1:6379 to 10.0.0.2:6379"), "{report}");
 }
 
 #[test]
 fn masters_are_spread_over_hosts() {
     // Move the second master to the host of the first.
     let text = changed(&[("10.0.0.2:6379@16379", "10.0.0.1:6381@16381")]);
-    let (trouble, way, said) = only(&text);
-    assert!(matches!(trouble, Trouble::MastersOnOneHost { of: 3, .. }), "{said}");
-    assert_eq!(way, Way::FailOver);
+    let (trouble, way, report) = only_finding(&text);
+    assert!(matches!(trouble, Problem::MastersOnOneHost { of: 3, .. }), "{report}");
+    assert_eq!(way, RemedyKind::FailOver);
 }
 
 #[test]
@@ -133,29 +133,29 @@ fn a_master_gets_a_replica() {
         .filter(|line| !line.contains("slave 2222"))
         .map(|line| format!("{line}\n"))
         .collect();
-    let (trouble, way, said) = only(&gone);
-    assert!(matches!(trouble, Trouble::NoReplica(masters) if masters.len() == 1), "{said}");
-    assert_eq!(way, Way::AddNode);
+    let (trouble, way, report) = only_finding(&gone);
+    assert!(matches!(trouble, Problem::NoReplica(masters) if masters.len() == 1), "{report}");
+    assert_eq!(way, RemedyKind::AddNode);
     let spare =
         "dddddddddddddddddddddddddddddddddddddddd 10.0.0.4:6379@16379 master - 0 1 0 connected\n";
     let diagnosis = diagnosis(&[&(gone + spare)]);
     let findings = diagnosis.findings();
-    assert_eq!(findings[0].remedy.as_ref().map(|remedy| remedy.way), Some(Way::Replicate));
-    assert!(matches!(findings[1].trouble, Trouble::Empty(_)), "{}", printed(&diagnosis, &findings));
+    assert_eq!(findings[0].remedy.as_ref().map(|remedy| remedy.way), Some(RemedyKind::Replicate));
+    assert!(matches!(findings[1].trouble, Problem::Empty(_)), "{}", printed(&diagnosis, &findings));
 }
 
 #[test]
 fn nodes_that_have_gone_are_forgotten() {
     let gone = "dddddddddddddddddddddddddddddddddddddddd :0@0 slave,noaddr - 1 1 0 disconnected\n";
-    let (trouble, way, said) = only(&(HEALTHY.to_owned() + gone));
-    assert!(matches!(trouble, Trouble::Leftovers(_)));
-    assert_eq!(way, Way::Forget);
-    assert!(said.contains("--cluster call 10.0.0.1:6379 cluster forget"), "{said}");
+    let (trouble, way, report) = only_finding(&(HEALTHY.to_owned() + gone));
+    assert!(matches!(trouble, Problem::Leftovers(_)));
+    assert_eq!(way, RemedyKind::Forget);
+    assert!(report.contains("--cluster call 10.0.0.1:6379 cluster forget"), "{report}");
 }
 
 #[test]
 fn listings_that_disagree_are_compared() {
-    let old = asked_at(HEALTHY, "10.0.0.3:6379@16379");
+    let old = as_listed_by(HEALTHY, "10.0.0.3:6379@16379");
     let new = changed(&[
         ("16379 master - 0 1 2 connected 5461-10922", "16379 master - 0 1 2 connected"),
         (
@@ -164,7 +164,7 @@ fn listings_that_disagree_are_compared() {
         ),
     ]);
     let troubles = diagnosis(&[&new, &old]).troubles();
-    let Trouble::TwoOwners { claims, slots } = &troubles[0] else { panic!("{troubles:?}") };
+    let Problem::TwoOwners { claims, slots } = &troubles[0] else { panic!("{troubles:?}") };
     assert_eq!((claims.len(), slots.len()), (2, 5_462));
     assert!(claims.iter().all(|(_, believers)| believers.len() == 1));
     let without: String = old
@@ -175,11 +175,11 @@ fn listings_that_disagree_are_compared() {
     let diagnosis = diagnosis(&[HEALTHY, &without]);
     let findings = diagnosis.findings();
     assert!(
-        matches!(&findings[0].trouble, Trouble::Stranger { unknown, .. } if unknown.len() == 1)
+        matches!(&findings[0].trouble, Problem::Stranger { unknown, .. } if unknown.len() == 1)
     );
     assert_eq!(
         findings[0].remedy.as_ref().map(|remedy| remedy.way),
-        Some(Way::Meet),
+        Some(RemedyKind::Meet),
         "{}",
         printed(&diagnosis, &findings)
     );
@@ -192,18 +192,18 @@ fn commands(finding: &Finding) -> &[String] {
 
 #[test]
 fn the_owner_of_disputed_slots_claims_them_anew() {
-    let other = asked_at(HEALTHY, "10.0.0.2:6379@16379")
+    let other = as_listed_by(HEALTHY, "10.0.0.2:6379@16379")
         .replace("0-5460", "0-92 94-5460")
         .replace("10923-16383", "93 10923-16383");
     let diagnosis = diagnosis(&[HEALTHY, &other]);
     let findings = diagnosis.findings();
-    let said = printed(&diagnosis, &findings);
+    let report = printed(&diagnosis, &findings);
     assert!(
-        matches!(&findings[..], [Finding { trouble: Trouble::TwoOwners { .. }, .. }]),
-        "{said}"
+        matches!(&findings[..], [Finding { trouble: Problem::TwoOwners { .. }, .. }]),
+        "{report}"
     );
     assert_eq!(commands(&findings[0]), ["redis-cli -h 10.0.0.1 -p 6379 cluster bumpepoch"]);
-    assert!(said.contains("owner of slot 93"), "{said}");
+    assert!(report.contains("owner of slot 93"), "{report}");
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn each_cause_of_trouble_is_named() {
     let replica = ("16380 slave 2222", "16380 slave,fail 2222");
     let lost = diagnosis(&[&changed(&[DOWN, third, replica])]);
     let troubles = lost.troubles();
-    let [Trouble::NoMajority { down, of: 3 }, Trouble::NoHeir(stuck), ..] = &troubles[..] else {
+    let [Problem::NoMajority { down, of: 3 }, Problem::NoHeir(stuck), ..] = &troubles[..] else {
         panic!("{troubles:?}")
     };
     assert_eq!((down.len(), stuck.len()), (2, 1));
@@ -221,11 +221,11 @@ fn each_cause_of_trouble_is_named() {
     let open = ("0-5460", "0-5460 [93->-2222222222222222222222222222222222222222]");
     let text = changed(&[("5461-10922", "5461-8000 8002-10922"), open]);
     let troubles = diagnosis(&[&text]).troubles();
-    assert!(matches!(&troubles[..], [Trouble::Unowned(_), Trouble::OpenSlots(_)]), "{troubles:?}");
+    assert!(matches!(&troubles[..], [Problem::Unowned(_), Problem::OpenSlots(_)]), "{troubles:?}");
 }
 
 #[test]
-fn no_more_masters_move_than_have_to() {
+fn spreading_masters_uses_the_fewest_failovers() {
     // After a failover of the first shard, its new master shares a host with the second master.
     let text = changed(&[
         (
@@ -263,19 +263,19 @@ fn a_shard_whose_nodes_have_all_failed_has_to_start_again() {
     let first = shard("0\n5460", first, "online");
     // Redis 8 lists no slots for a shard whose nodes have all failed.
     let one = first.clone() + &shard("5461\n10922", second, "online") + &shard("", third, "fail");
-    let (trouble, way, said) = only(&one);
-    assert!(matches!(trouble, Trouble::NoHeir(masters) if masters.len() == 1), "{said}");
-    assert_eq!(way, Way::Start);
+    let (trouble, way, report) = only_finding(&one);
+    assert!(matches!(trouble, Problem::NoHeir(masters) if masters.len() == 1), "{report}");
+    assert_eq!(way, RemedyKind::Start);
     assert!(
-        in_one_line(&said).starts_with(
+        in_one_line(&report).starts_with(
             "1. Slots 10923-16383 are unavailable: 10.0.0.3:6379 and 10.0.0.1:6380 are down (a master and its \
              replica). Restart them."
         ),
-        "{said}"
+        "{report}"
     );
     let two = first + &shard("", second, "fail") + &shard("", third, "fail");
     let troubles = diagnosis(&[&two]).troubles();
-    let [Trouble::NoMajority { of: 3, .. }, Trouble::NoHeir(masters)] = &troubles[..] else {
+    let [Problem::NoMajority { of: 3, .. }, Problem::NoHeir(masters)] = &troubles[..] else {
         panic!("{troubles:?}")
     };
     assert_eq!(masters.len(), 2);
@@ -309,20 +309,20 @@ fn check_without(away: &[&str]) -> String {
 
 #[test]
 fn nodes_that_redis_cli_could_not_reach_have_to_start_again() {
-    let (trouble, way, said) = only(&check_without(&["10.0.0.1:6380", "10.0.0.3:6379"]));
-    assert!(matches!(trouble, Trouble::NoHeir(masters) if masters.len() == 1), "{said}");
-    assert_eq!(way, Way::Start);
-    assert!(said.contains("10.0.0.1:6380") && said.contains("10.0.0.3:6379"), "{said}");
-    let (trouble, way, said) = only(&check_without(&["10.0.0.1:6380"]));
-    assert!(matches!(trouble, Trouble::Down(nodes) if nodes.len() == 1), "{said}");
-    assert_eq!(way, Way::Start);
-    assert!(said.contains("10.0.0.1:6380 is down, which leaves 10.0.0.3:6379 without a replica"), "{said}");
+    let (trouble, way, report) = only_finding(&check_without(&["10.0.0.1:6380", "10.0.0.3:6379"]));
+    assert!(matches!(trouble, Problem::NoHeir(masters) if masters.len() == 1), "{report}");
+    assert_eq!(way, RemedyKind::Start);
+    assert!(report.contains("10.0.0.1:6380") && report.contains("10.0.0.3:6379"), "{report}");
+    let (trouble, way, report) = only_finding(&check_without(&["10.0.0.1:6380"]));
+    assert!(matches!(trouble, Problem::Down(nodes) if nodes.len() == 1), "{report}");
+    assert_eq!(way, RemedyKind::Start);
+    assert!(report.contains("10.0.0.1:6380 is down, which leaves 10.0.0.3:6379 without a replica"), "{report}");
     // The master appears only in its replica's entry, so it is unclear which unreachable address is
     // the missing replica.
     let text = check_without(&["10.0.0.3:6379", "10.0.0.3:6380"]);
     let findings = diagnosis(&[&text]).findings();
-    let bare = findings.iter().find(|it| matches!(it.trouble, Trouble::NoReplica(_))).unwrap();
-    assert_eq!(bare.remedy.as_ref().map(|remedy| remedy.way), Some(Way::Ask));
+    let bare = findings.iter().find(|it| matches!(it.trouble, Problem::NoReplica(_))).unwrap();
+    assert_eq!(bare.remedy.as_ref().map(|remedy| remedy.way), Some(RemedyKind::Ask));
     // A connection error from an earlier command, to a server outside the cluster, is ignored.
     let elsewhere = "$ redis-cli --cluster check 10.9.9.9:6379\nCould not connect to Redis at 10.9.9.9:6379: \
                      Connection refused\n$ redis-cli --cluster check 10.0.0.1:6379\n";
@@ -330,63 +330,63 @@ fn nodes_that_redis_cli_could_not_reach_have_to_start_again() {
 }
 
 #[test]
-fn a_node_that_one_other_does_not_reach_is_not_taken_for_dead() {
+fn node_flagged_pfail_by_one_peer_is_not_assumed_dead() {
     let suspicion = ("16379 master - 0 1 2 connected", "16379 master,fail? - 1 1 2 connected");
     let text = changed(&[suspicion]);
-    let (trouble, way, said) = only(&text);
+    let (trouble, way, report) = only_finding(&text);
     assert!(
-        matches!(trouble, Trouble::Suspected { suspects, .. } if suspects.len() == 1),
-        "{said}"
+        matches!(trouble, Problem::Suspected { suspects, .. } if suspects.len() == 1),
+        "{report}"
     );
-    assert_eq!(way, Way::Ask);
-    assert!(said.contains("redis-cli -h 10.0.0.3 -p 6379 cluster nodes"), "{said}");
-    assert!(!said.contains("takeover"), "{said}");
-    let other = asked_at(HEALTHY, "10.0.0.3:6379@16379");
+    assert_eq!(way, RemedyKind::Ask);
+    assert!(report.contains("redis-cli -h 10.0.0.3 -p 6379 cluster nodes"), "{report}");
+    assert!(!report.contains("takeover"), "{report}");
+    let other = as_listed_by(HEALTHY, "10.0.0.3:6379@16379");
     let troubles = diagnosis(&[&text, &other]).troubles();
-    assert!(matches!(&troubles[..], [Trouble::CutLink { .. }]), "{troubles:?}");
-    let now = redis_cluster_sim::listing::read_as_it_is(&text).unwrap();
+    assert!(matches!(&troubles[..], [Problem::CutLink { .. }]), "{troubles:?}");
+    let now = redis_cluster_sim::listing::read_for_analysis(&text).unwrap();
     assert!(now.nodes.iter().all(|node| node.is_up));
     assert!(now.notes.iter().any(|note| note.contains("10.0.0.2:6379")), "{:?}", now.notes);
 }
 
 #[test]
-fn without_a_majority_nodes_stay_suspected_and_all_that_are_asked_agree() {
+fn pfail_in_all_listings_means_a_lost_majority() {
     let suspected = |id: u8| {
         let from = format!("16379 master - 0 1 {id} connected");
         (from, format!("16379 master,fail? - 1 1 {id} connected"))
     };
     let (second, third) = (suspected(2), suspected(3));
     let text = changed(&[(&second.0, &second.1), (&third.0, &third.1)]);
-    let (trouble, way, said) = only(&text);
+    let (trouble, way, report) = only_finding(&text);
     assert!(
-        matches!(trouble, Trouble::Suspected { suspects, .. } if suspects.len() == 2),
-        "{said}"
+        matches!(trouble, Problem::Suspected { suspects, .. } if suspects.len() == 2),
+        "{report}"
     );
-    assert_eq!(way, Way::Ask);
-    let troubles = diagnosis(&[&text, &asked_at(&text, "10.0.0.2:6380@16380")]).troubles();
-    assert!(matches!(&troubles[..], [Trouble::NoMajority { of: 3, .. }]), "{troubles:?}");
+    assert_eq!(way, RemedyKind::Ask);
+    let troubles = diagnosis(&[&text, &as_listed_by(&text, "10.0.0.2:6380@16380")]).troubles();
+    assert!(matches!(&troubles[..], [Problem::NoMajority { of: 3, .. }]), "{troubles:?}");
 }
 
-const HELD_BACK: (&str, &str) = ("16380 slave 2222", "16380 slave,nofailover 2222");
+const NO_FAILOVER: (&str, &str) = ("16380 slave 2222", "16380 slave,nofailover 2222");
 
 #[test]
-fn a_master_whose_replica_never_takes_over_by_itself_is_named() {
-    let (trouble, way, said) = only(&changed(&[HELD_BACK]));
-    assert!(matches!(trouble, Trouble::NoFailover(masters) if masters.len() == 1), "{said}");
-    assert_eq!(way, Way::Allow);
-    assert!(said.starts_with("1. 10.0.0.3:6380 has automatic failover disabled"), "{said}");
+fn nofailover_replica_is_reported() {
+    let (trouble, way, report) = only_finding(&changed(&[NO_FAILOVER]));
+    assert!(matches!(trouble, Problem::NoFailover(masters) if masters.len() == 1), "{report}");
+    assert_eq!(way, RemedyKind::Allow);
+    assert!(report.starts_with("1. 10.0.0.3:6380 has automatic failover disabled"), "{report}");
     assert!(
-        said.contains("-h 10.0.0.3 -p 6380 config set cluster-replica-no-failover no"),
-        "{said}"
+        report.contains("-h 10.0.0.3 -p 6380 config set cluster-replica-no-failover no"),
+        "{report}"
     );
 }
 
 #[test]
-fn a_replica_that_never_takes_over_by_itself_is_promoted() {
-    let (trouble, way, said) = only(&changed(&[HELD_BACK, DOWN]));
-    assert!(matches!(trouble, Trouble::HeldBack(masters) if masters.len() == 1), "{said}");
-    assert_eq!(way, Way::Promote);
-    assert!(said.contains("redis-cli -h 10.0.0.3 -p 6380 cluster failover force"), "{said}");
+fn nofailover_replica_of_a_dead_master_is_promoted() {
+    let (trouble, way, report) = only_finding(&changed(&[NO_FAILOVER, DOWN]));
+    assert!(matches!(trouble, Problem::HeldBack(masters) if masters.len() == 1), "{report}");
+    assert_eq!(way, RemedyKind::Promote);
+    assert!(report.contains("redis-cli -h 10.0.0.3 -p 6380 cluster failover force"), "{report}");
 }
 
 #[test]
@@ -404,15 +404,15 @@ fn cluster_slots_does_not_show_which_nodes_are_down() {
     ];
     let text = format!("[{}]", ranges.join(","));
     let slots = diagnosis(&[&text]);
-    let said = printed(&slots, &slots.findings());
-    assert!(said.starts_with("CLUSTER SLOTS does not show which nodes are down"), "{said}");
-    assert!(!said.contains("Healthy"), "{said}");
+    let report = printed(&slots, &slots.findings());
+    assert!(report.starts_with("CLUSTER SLOTS does not show which nodes are down"), "{report}");
+    assert!(!report.contains("Healthy"), "{report}");
     // Remove the replica of the second master. CLUSTER SLOTS omits failed replicas, so it may just
     // be down.
     let replica = format!(",[\"10.0.0.3\",6380,\"{}\",[]]", "b".repeat(40));
     assert!(text.contains(&replica));
-    let (_, way, said) = only(&text.replace(&replica, ""));
-    assert_eq!(way, Way::Ask, "{said}");
+    let (_, way, report) = only_finding(&text.replace(&replica, ""));
+    assert_eq!(way, RemedyKind::Ask, "{report}");
     let with_nodes = diagnosis(&[&text, HEALTHY]);
     assert!(printed(&with_nodes, &with_nodes.findings()).starts_with("Healthy"));
 }
@@ -423,7 +423,7 @@ fn a_remedy_that_cannot_be_tested_is_not_reported_as_useless() {
     let text = changed(&[DOWN, ("10.0.0.1:6380@16380", "10.0.0.1:60000@16380")]);
     let diagnosis = diagnosis(&[&text]);
     let findings = diagnosis.findings();
-    let said = in_one_line(&printed(&diagnosis, &findings));
-    assert!(findings[0].remedy.is_none() && findings[0].error.is_some(), "{said}");
-    assert!(said.contains("No fix could be tested") && said.contains("out of range"), "{said}");
+    let report = in_one_line(&printed(&diagnosis, &findings));
+    assert!(findings[0].remedy.is_none() && findings[0].error.is_some(), "{report}");
+    assert!(report.contains("No fix could be tested") && report.contains("out of range"), "{report}");
 }

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
 use redis_cluster_sim::id::NodeId;
-use redis_cluster_sim::listing::{ListedNode, ListedRole, Problem, read};
+use redis_cluster_sim::listing::{ListedNode, ListedRole, ListingErrorKind, read};
 
-use super::{cluster, mistake};
+use super::{cluster, first_error};
 
 fn files(folder: &str) -> Vec<(PathBuf, String)> {
     let folder = Path::new("tests/data/listings").join(folder);
@@ -22,24 +22,24 @@ fn files(folder: &str) -> Vec<(PathBuf, String)> {
 }
 
 /// Returns the node fields that every format provides, sorted by ID.
-fn told(text: &str) -> Vec<(NodeId, String, ListedRole, bool)> {
-    let one = |node: &ListedNode| (node.id, node.called(), node.role.clone(), node.is_up);
+fn common_fields(text: &str) -> Vec<(NodeId, String, ListedRole, bool)> {
+    let one = |node: &ListedNode| (node.id, node.display_name(), node.role.clone(), node.is_up);
     let mut nodes: Vec<_> = cluster(text).nodes.iter().map(one).collect();
     nodes.sort_by_key(|node| node.0);
     nodes
 }
 
 #[test]
-fn every_form_tells_the_same() {
+fn every_format_yields_the_same_cluster() {
     for folder in ["6.2.14", "8.2.3", "clients"] {
         let files = files(folder);
         let nodes = files.iter().find(|(name, _)| name.ends_with("nodes.txt")).unwrap();
         for (name, text) in &files {
-            assert_eq!(told(text), told(&nodes.1), "{}", name.display());
+            assert_eq!(common_fields(text), common_fields(&nodes.1), "{}", name.display());
             let asked = format!(
                 "=== node 1 ===\n$ redis-cli -a x --json cluster shards\n{text}\n(1.02s)\n$ exit\n"
             );
-            assert_eq!(told(&asked), told(&nodes.1), "{} in a terminal", name.display());
+            assert_eq!(common_fields(&asked), common_fields(&nodes.1), "{} in a terminal", name.display());
         }
     }
 }
@@ -55,15 +55,15 @@ fn client_libraries_print_addresses_of_ipv6() {
         let text = (1..=3).fold(text, |text, host| {
             text.replace(&format!("10.0.0.{host}:"), &format!("[fd00::{host}]:"))
         });
-        assert_eq!(told(&text), told(&nodes), "{name}");
+        assert_eq!(common_fields(&text), common_fields(&nodes), "{name}");
     }
     for name in ["go-println-shards", "go-fields-shards", "ioredis-slots", "node-redis-slots"] {
-        assert_eq!(told(&read(name).replace("10.0.0.", "fd00::")), told(&nodes), "{name}");
+        assert_eq!(common_fields(&read(name).replace("10.0.0.", "fd00::")), common_fields(&nodes), "{name}");
     }
 }
 
 #[test]
-fn nodes_that_console_log_has_left_out_are_asked_for() {
+fn output_collapsed_by_console_log_is_rejected() {
     let folded = [
         "[\n  [ 'slots', [ 0, 16383 ], 'nodes', [ [Array], [Array] ] ]\n]\n",
         "[\n  { slots: [ [Object] ], nodes: [ [Object], [Object] ] }\n]\n",
@@ -71,14 +71,14 @@ fn nodes_that_console_log_has_left_out_are_asked_for() {
          id: '6af130c5148c08c5611a4bacd96d73adf7044d66'\n    },\n    replicas: [ [Object] ]\n  }\n]\n",
     ];
     for text in folded {
-        let (problem, place) = mistake(text);
-        assert_eq!(problem, Problem::Folded, "{text}");
+        let (problem, place) = first_error(text);
+        assert_eq!(problem, ListingErrorKind::Folded, "{text}");
         assert!(matches!(place, "Array" | "Object"), "{place}");
     }
 }
 
 #[test]
-fn what_a_form_does_not_tell_is_assumed_and_noted() {
+fn missing_fields_are_assumed_and_noted() {
     let [nodes, shards] = ["nodes", "shards"].map(|name| {
         cluster(&fs::read_to_string(format!("tests/data/listings/8.2.3/{name}.txt")).unwrap())
     });
@@ -100,12 +100,12 @@ fn what_a_form_does_not_tell_is_assumed_and_noted() {
 }
 
 #[test]
-fn of_two_masters_in_a_shard_the_one_that_runs_has_the_slots() {
+fn live_master_of_a_shard_owns_its_slots() {
     let shards = fs::read_to_string("tests/data/listings/failover/shards.txt").unwrap();
     let shards = cluster(&shards);
     let dead = shards.nodes.iter().find(|node| !node.is_up).unwrap();
-    let heir = shards.nodes.iter().find(|node| Some(node.id) == dead.master()).unwrap();
-    assert!(heir.is_up && heir.slots().is_some_and(|slots| slots.len() == 5_461));
+    let promoted = shards.nodes.iter().find(|node| Some(node.id) == dead.master()).unwrap();
+    assert!(promoted.is_up && promoted.slots().is_some_and(|slots| slots.len() == 5_461));
 }
 
 const NAMED: &str = "\
@@ -116,16 +116,16 @@ const NAMED: &str = "\
 #[test]
 fn hosts_can_be_names() {
     let cluster = cluster(NAMED);
-    let names: Vec<String> = cluster.nodes.iter().map(ListedNode::called).collect();
+    let names: Vec<String> = cluster.nodes.iter().map(ListedNode::display_name).collect();
     assert_eq!(names, ["db-1:6379", "db-2:6379"]);
     assert_ne!(cluster.nodes[0].address, cluster.nodes[1].address);
-    assert_eq!(told(&cluster.to_string()), told(NAMED), "after a round trip");
+    assert_eq!(common_fields(&cluster.to_string()), common_fields(NAMED), "after a round trip");
     let hidden = NAMED.replace("db-1", "<IP-1>").replace("db-2", "<IP-2>");
-    assert_eq!(self::cluster(&hidden).nodes[1].called(), "IP-2:6379");
+    assert_eq!(self::cluster(&hidden).nodes[1].display_name(), "IP-2:6379");
     let local =
         NAMED.replace("db-1:6379@16379", "localhost:7000@17000").replace("db-2", "localhost");
-    assert_eq!(self::cluster(&local).nodes[0].called(), "127.0.0.1:7000");
-    let text = redis_cluster_sim::scenario::draft::of("nodes.txt", NAMED.as_bytes()).unwrap();
+    assert_eq!(self::cluster(&local).nodes[0].display_name(), "127.0.0.1:7000");
+    let text = redis_cluster_sim::scenario::draft::from_listing("nodes.txt", NAMED.as_bytes()).unwrap();
     let text = text
         .replace("\"wait 5s\"", "\"wait 5s\", \"kill db-2:6379\", \"expect db-2:6379 stopped\"");
     let plan = redis_cluster_sim::scenario::load("draft.toml", text.as_bytes(), &[]);
@@ -138,7 +138,7 @@ fn nodes_that_are_listed_by_port_alone_are_on_one_machine() {
     let ports =
         NAMED.replace("db-1:6379@16379", ":7000@17000").replace("db-2:6379@16379", ":7001@17001");
     let local = cluster(&ports);
-    let names: Vec<String> = local.nodes.iter().map(ListedNode::called).collect();
+    let names: Vec<String> = local.nodes.iter().map(ListedNode::display_name).collect();
     assert_eq!(names, ["127.0.0.1:7000", "127.0.0.1:7001"]);
     assert!(local.notes[0].contains("only ports"), "{:?}", local.notes);
     let same_port = NAMED.replace("db-1", "").replace("db-2", "");
@@ -148,7 +148,7 @@ fn nodes_that_are_listed_by_port_alone_are_on_one_machine() {
 /// With `cluster-preferred-endpoint-type unknown-endpoint`, CLUSTER SLOTS gives the address only in
 /// the metadata after the node ID.
 #[test]
-fn an_address_may_stand_behind_the_id() {
+fn address_is_read_from_node_metadata() {
     let range = |host: u8, first: u16, last: u16, id: &str| {
         format!(
             "{host}) 1) (integer) {first}\n   2) (integer) {last}\n   3) 1) (nil)\n      2) (integer) 6379\n      \
@@ -156,7 +156,7 @@ fn an_address_may_stand_behind_the_id() {
         )
     };
     let text = range(1, 0, 8_000, &NAMED[..40]) + &range(2, 8_001, 16_383, &NAMED[96..136]);
-    let names: Vec<String> = cluster(&text).nodes.iter().map(ListedNode::called).collect();
+    let names: Vec<String> = cluster(&text).nodes.iter().map(ListedNode::display_name).collect();
     assert_eq!(names, ["10.0.0.1:6379", "10.0.0.2:6379"]);
 }
 
@@ -171,14 +171,14 @@ fn an_unknown_endpoint_is_an_empty_line_in_raw_output() {
     let text =
         format!("0\n8000\n{}{}8001\n16383\n{}", node(1, first), node(3, &replica), node(2, second));
     let read = cluster(&text);
-    let names: Vec<String> = read.nodes.iter().map(ListedNode::called).collect();
+    let names: Vec<String> = read.nodes.iter().map(ListedNode::display_name).collect();
     assert_eq!(names, ["10.0.0.1:6379", "10.0.0.3:6379", "10.0.0.2:6379"]);
     assert_eq!(read.nodes[1].master(), Some(read.nodes[0].id));
     assert_eq!(read.nodes[2].slots().map(|slots| slots.len()), Some(8_383));
 }
 
 #[test]
-fn a_listing_may_come_out_of_ansible_or_jira() {
+fn ansible_and_jira_markup_is_ignored() {
     let lines: Vec<String> =
         super::NODES.lines().map(|line| format!("            \"{line}\"")).collect();
     let ansible = format!(
@@ -195,13 +195,13 @@ fn a_listing_may_come_out_of_ansible_or_jira() {
         format!("{{noformat}}{}{{noformat}}\n", nodes.trim_end()),
     ];
     for text in jira.iter().chain([&ansible]) {
-        assert_eq!(told(text), told(nodes), "{text}");
+        assert_eq!(common_fields(text), common_fields(nodes), "{text}");
         assert_eq!(cluster(text).notes, [""; 0], "{text}");
     }
 }
 
 #[test]
-fn shortened_ids_stand_for_the_one_that_begins_so() {
+fn shortened_ids_match_by_prefix() {
     let short = |keep: usize, dots: &str| -> String {
         super::each_line(|_, line| {
             let cut = |word: &str| match word.len() {
@@ -224,31 +224,31 @@ fn shortened_ids_stand_for_the_one_that_begins_so() {
         }
     }
     let some = super::NODES.replacen(&super::NODES[8..40], "...", 1);
-    assert_eq!(told(&some), told(super::NODES), "mixed with full IDs");
+    assert_eq!(common_fields(&some), common_fields(super::NODES), "mixed with full IDs");
 }
 
 #[test]
-fn a_lost_address_is_called_so() {
+fn noaddr_master_is_reported() {
     let lost = NAMED.replace(
         "db-2:6379@16379 master - 0 1 2 connected",
         ":0@0 master,noaddr - 1 1 2 disconnected",
     );
-    let (problem, place) = mistake(&lost);
-    let said = problem.to_string();
+    let (problem, place) = first_error(&lost);
+    let message = problem.to_string();
     assert!(
-        said.contains("no address for 1f3e5d7c..., so it cannot route slots 8001-16383"),
-        "{said}"
+        message.contains("no address for 1f3e5d7c..., so it cannot route slots 8001-16383"),
+        "{message}"
     );
     assert!(place.starts_with("1f3e5d7c"));
     let other = "$ redis-cli -h db-2 cluster nodes\n".to_owned()
         + &NAMED.replace("myself,", "").replace("79 master - 0 1", "79 myself,master - 0 1");
-    assert_eq!(cluster(&(lost + &other)).nodes[1].called(), "db-2:6379", "from the second listing");
+    assert_eq!(cluster(&(lost + &other)).nodes[1].display_name(), "db-2:6379", "from the second listing");
 }
 
 #[test]
-fn an_answer_that_is_none_says_why() {
-    let why = |text: &str| mistake(text).0.to_string();
-    assert_eq!(mistake("").0, Problem::Empty);
+fn error_replies_are_explained() {
+    let why = |text: &str| first_error(text).0.to_string();
+    assert_eq!(first_error("").0, ListingErrorKind::Empty);
     assert!(why("(error) NOAUTH Authentication required.\n").contains("password"));
     assert!(
         why("ERR This instance has cluster support disabled\n").contains("not in cluster mode")
@@ -263,7 +263,7 @@ fn an_answer_that_is_none_says_why() {
     );
     let shards = fs::read_to_string("tests/data/listings/8.2.3/shards.txt").unwrap();
     let cut = &shards[..shards.rfind("\"role\"").unwrap()];
-    assert!(matches!(mistake(cut).0, Problem::CutOff(_)), "{:?}", mistake(cut));
+    assert!(matches!(first_error(cut).0, ListingErrorKind::CutOff(_)), "{:?}", first_error(cut));
 }
 
 proptest! {
@@ -288,7 +288,7 @@ proptest! {
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the test measures parsing time")]
-fn a_long_text_takes_time_in_proportion() {
+fn parsing_time_is_not_quadratic() {
     // With the input repeated 100 times, a quadratic parser would take minutes.
     for (name, text) in files("8.2.3").into_iter().chain(files("6.2.14")) {
         let long = text.repeat(100);

@@ -82,12 +82,12 @@ fn lines_from_a_pipe_print_the_same_18() {
     let version = binaries.feed_cli(&["--version"], &[]).stdout;
     for format in [&[][..], &["--no-raw"], &["--csv"]] {
         let words = [&["-c", "-p", &first], format].concat();
-        let forget = || (0..3).for_each(|number| servers.tell(number, "FLUSHALL"));
+        let forget = || (0..3).for_each(|number| servers.call_ok(number, "FLUSHALL"));
         forget();
-        let mut theirs = binaries.feed_cli(&words, &lines);
-        theirs.stdout = theirs.stdout.replace(version.trim(), "redis-cli 6.2.3");
+        let mut real = binaries.feed_cli(&words, &lines);
+        real.stdout = real.stdout.replace(version.trim(), "redis-cli 6.2.3");
         forget();
         let ours = run_ours(&words, &Shell::default(), &lines);
-        assert_same(&words, &ours, &theirs);
+        assert_same(&words, &ours, &real);
     }
 }

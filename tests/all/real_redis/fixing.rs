@@ -21,12 +21,12 @@ fn healthy(servers: &Servers) {
 }
 
 /// Writes keys to a server, temporarily importing the slot if the server does not own it.
-fn plant(servers: &Servers, number: usize, (slot, tag): (u16, &str), keys: &[&str]) {
+fn write_keys(servers: &Servers, number: usize, (slot, tag): (u16, &str), keys: &[&str]) {
     let owner = servers.id((number + 1) % 3);
     let mut client = RespClient::connect("127.0.0.1", servers.port(number)).unwrap();
     let owned = number == 0;
     if !owned {
-        servers.tell(number, &format!("CLUSTER SETSLOT {slot} IMPORTING {owner}"));
+        servers.call_ok(number, &format!("CLUSTER SETSLOT {slot} IMPORTING {owner}"));
     }
     for key in keys {
         client.call(&args(["ASKING"])).unwrap();
@@ -36,7 +36,7 @@ fn plant(servers: &Servers, number: usize, (slot, tag): (u16, &str), keys: &[&st
         assert_eq!(reply.error(), None, "{name} in {number}");
     }
     if !owned {
-        servers.tell(number, &format!("CLUSTER SETSLOT {slot} STABLE"));
+        servers.call_ok(number, &format!("CLUSTER SETSLOT {slot} STABLE"));
     }
 }
 
@@ -49,10 +49,10 @@ fn open_slots_are_repaired_alike_12_2() {
     let [a, b, c] = [0, 1, 2].map(|number| servers.id(number));
     let (slot, _) = OPEN;
     let migrating = |from: usize, to: &str| {
-        servers.tell(from, &format!("CLUSTER SETSLOT {slot} MIGRATING {to}"));
+        servers.call_ok(from, &format!("CLUSTER SETSLOT {slot} MIGRATING {to}"));
     };
     let importing = |to: usize, from: &str| {
-        servers.tell(to, &format!("CLUSTER SETSLOT {slot} IMPORTING {from}"));
+        servers.call_ok(to, &format!("CLUSTER SETSLOT {slot} IMPORTING {from}"));
     };
     let fix = |what: &str, exit: i32, prepare: &dyn Fn()| {
         let prepare = || {
@@ -63,7 +63,7 @@ fn open_slots_are_repaired_alike_12_2() {
         assert_eq!(ran.exit, exit, "{what}: {ran:?}");
     };
     fix("case 1, keys in the source", 0, &|| {
-        plant(&servers, 0, OPEN, &["1", "2", "3"]);
+        write_keys(&servers, 0, OPEN, &["1", "2", "3"]);
         migrating(0, &b);
         importing(1, &a);
     });
@@ -72,20 +72,20 @@ fn open_slots_are_repaired_alike_12_2() {
         importing(2, &a);
     });
     fix("case 2, more keys in the source", 0, &|| {
-        plant(&servers, 0, OPEN, &["1", "2", "3"]);
-        plant(&servers, 1, OPEN, &["4", "5"]);
+        write_keys(&servers, 0, OPEN, &["1", "2", "3"]);
+        write_keys(&servers, 1, OPEN, &["4", "5"]);
         migrating(0, &b);
         importing(1, &a);
     });
     fix("case 2, more keys in the target", 0, &|| {
-        plant(&servers, 0, OPEN, &["1"]);
-        plant(&servers, 1, OPEN, &["2", "3"]);
+        write_keys(&servers, 0, OPEN, &["1"]);
+        write_keys(&servers, 1, OPEN, &["2", "3"]);
         migrating(0, &b);
         importing(1, &a);
     });
     fix("case 2, importing only", 0, &|| importing(2, &a));
     fix("case 2, importing with keys", 0, &|| {
-        plant(&servers, 2, OPEN, &["1"]);
+        write_keys(&servers, 2, OPEN, &["1"]);
         importing(2, &a);
     });
     fix("case 3, with a destination", 0, &|| {
@@ -96,7 +96,7 @@ fn open_slots_are_repaired_alike_12_2() {
     fix("case 4", 0, &|| migrating(0, &c));
     fix("unassigned", 0, &|| {
         for number in 0..3 {
-            servers.tell(number, &format!("CLUSTER DELSLOTS {slot}"));
+            servers.call_ok(number, &format!("CLUSTER DELSLOTS {slot}"));
         }
         importing(1, &a);
     });
@@ -110,16 +110,16 @@ fn uncovered_slots_are_repaired_alike_12_3() {
     let servers = three_masters(&binaries, 0);
     let comparison = Comparison { binaries: &binaries };
     for number in 0..3 {
-        servers.tell(number, "CONFIG SET cluster-require-full-coverage no");
+        servers.call_ok(number, "CONFIG SET cluster-require-full-coverage no");
     }
     let uncover = || {
         healthy(&servers);
-        plant(&servers, 1, UNCOVERED[1], &["1"]);
-        plant(&servers, 1, UNCOVERED[2], &["1", "2"]);
-        plant(&servers, 2, UNCOVERED[2], &["3"]);
+        write_keys(&servers, 1, UNCOVERED[1], &["1"]);
+        write_keys(&servers, 1, UNCOVERED[2], &["1", "2"]);
+        write_keys(&servers, 2, UNCOVERED[2], &["3"]);
         for (slot, _) in UNCOVERED {
             for number in 0..3 {
-                servers.tell(number, &format!("CLUSTER DELSLOTS {slot}"));
+                servers.call_ok(number, &format!("CLUSTER DELSLOTS {slot}"));
             }
         }
     };
@@ -139,8 +139,8 @@ fn disputed_slots_are_repaired_alike_12_4() {
     let comparison = Comparison { binaries: &binaries };
     let dispute = || {
         healthy(&servers);
-        plant(&servers, 0, OPEN, &["1", "2"]);
-        plant(&servers, 1, OPEN, &["3"]);
+        write_keys(&servers, 0, OPEN, &["1", "2"]);
+        write_keys(&servers, 1, OPEN, &["3"]);
     };
     let search = ["--cluster", "fix", &servers.address(0), "--cluster-search-multiple-owners"];
     assert_eq!(comparison.same_after(dispute, &search, &[]).exit, 1);

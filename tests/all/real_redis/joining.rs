@@ -4,7 +4,7 @@ use std::fs;
 
 use super::{Comparison, comparable, three_masters};
 use crate::support::real::{Binaries, Servers};
-use crate::support::tcp_host::{present_second, run_ours, run_ours_in_second};
+use crate::support::tcp_host::{unix_time, run_ours, run_ours_in_second};
 use redis_cluster_sim::admin::Shell;
 
 #[test]
@@ -29,7 +29,7 @@ fn creating_a_cluster_prints_the_same_5() {
     ] {
         let words = create(count, more);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        comparison.same_but_for_order_and_ids(|| servers.reset(), &words);
+        comparison.same_ignoring_order_and_ids(|| servers.reset(), &words);
     }
     servers.reset();
     let words = create(3, &[]);
@@ -44,9 +44,9 @@ fn creating_a_cluster_prints_the_same_5() {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let prepare = || {
         servers.reset();
-        servers.tell(2, "CLUSTER ADDSLOTS 5");
+        servers.call_ok(2, "CLUSTER ADDSLOTS 5");
     };
-    let ran = comparison.same_but_for_order_and_ids(prepare, &words);
+    let ran = comparison.same_ignoring_order_and_ids(prepare, &words);
     assert!(ran.stdout.contains("slots:[5],[10923-16383] (5461 slots)"), "{ran:?}");
     assert_eq!(ran.exit, 0);
 }
@@ -62,17 +62,17 @@ fn replicas_are_shuffled_alike_5_5() {
         let mut words = vec!["--cluster", "create"];
         words.extend(addresses[..count].iter().map(String::as_str));
         words.extend(["--cluster-replicas", replicas]);
-        let before = present_second();
-        let theirs = binaries.run_cli(&words, &["no"]);
-        let seconds = before..=present_second();
+        let before = unix_time();
+        let real = binaries.run_cli(&words, &["no"]);
+        let seconds = before..=unix_time();
         let ours = |second| run_ours_in_second(&words, &["no"], second);
-        assert!(seconds.clone().any(|second| ours(second) == theirs), "{words:?} in {seconds:?}");
+        assert!(seconds.clone().any(|second| ours(second) == real), "{words:?} in {seconds:?}");
     }
 }
 
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
-fn nodes_come_and_go_alike_6_7() {
+fn add_node_and_del_node_print_the_same_6_7() {
     let Some(binaries) = Binaries::find() else { return };
     let servers = three_masters(&binaries, 2);
     let comparison = Comparison { binaries: &binaries };
@@ -84,30 +84,30 @@ fn nodes_come_and_go_alike_6_7() {
         servers.wait_until("three nodes", || {
             for number in [3, 4] {
                 servers.call(number, "FLUSHALL");
-                servers.tell(number, "CLUSTER RESET HARD");
+                servers.call_ok(number, "CLUSTER RESET HARD");
             }
             for founder in 0..3 {
-                for line in servers.picture(founder) {
+                for line in servers.topology(founder) {
                     if !founders.iter().any(|id| line.starts_with(id)) {
                         servers.call(founder, &format!("CLUSTER FORGET {}", &line[..40]));
                     }
                 }
             }
             (0..3).all(|number| servers.cluster_info(number, "cluster_known_nodes") == "3")
-                && [3, 4].iter().all(|&number| servers.picture(number).len() == 1)
+                && [3, 4].iter().all(|&number| servers.topology(number).len() == 1)
         });
     };
     let add = ["--cluster", "add-node", &new, &first];
-    assert_eq!(comparison.same_but_for_order_and_ids(leave, &add).exit, 0);
+    assert_eq!(comparison.same_ignoring_order_and_ids(leave, &add).exit, 0);
     let add_replica = ["--cluster", "add-node", &new, &first, "--cluster-slave"];
-    assert_eq!(comparison.same_but_for_order_and_ids(leave, &add_replica).exit, 0);
+    assert_eq!(comparison.same_ignoring_order_and_ids(leave, &add_replica).exit, 0);
     let third = servers.id(2);
     let add_replica_of = [&add_replica[..], &["--cluster-master-id", &third]].concat();
-    assert_eq!(comparison.same_but_for_order_and_ids(leave, &add_replica_of).exit, 0);
+    assert_eq!(comparison.same_ignoring_order_and_ids(leave, &add_replica_of).exit, 0);
     let unknown = [&add_replica[..], &["--cluster-master-id", "nosuch"]].concat();
-    assert_eq!(comparison.same_but_for_order_and_ids(leave, &unknown).exit, 1);
+    assert_eq!(comparison.same_ignoring_order_and_ids(leave, &unknown).exit, 1);
     let nobody = ["--cluster", "add-node", "127.0.0.1:1", &first];
-    assert_eq!(comparison.same_but_for_order_and_ids(leave, &nobody).exit, 1);
+    assert_eq!(comparison.same_ignoring_order_and_ids(leave, &nobody).exit, 1);
 
     // Delete an empty master that has a replica. redis-cli first assigns the replica to another
     // master.
@@ -117,7 +117,7 @@ fn nodes_come_and_go_alike_6_7() {
         assert_eq!(binaries.run_cli(&add, &[]).exit, 0);
         let id = servers.id(3);
         servers.wait_until("a new master", || {
-            servers.picture(0).iter().any(|line| line.starts_with(&id))
+            servers.topology(0).iter().any(|line| line.starts_with(&id))
         });
         servers.wait_until_settled(0..4);
         let words = ["--cluster", "add-node", &other, &first, "--cluster-slave"];
@@ -151,12 +151,12 @@ fn backups_and_imports_are_alike_15_16() {
     fs::create_dir(&directory).unwrap();
     let directory = directory.display().to_string();
     let backup = ["--cluster", "backup", &first, &directory];
-    let theirs = binaries.run_cli(&backup, &[]);
-    let theirs_described = fs::read_to_string(format!("{directory}/nodes.json")).unwrap();
+    let real = binaries.run_cli(&backup, &[]);
+    let real_described = fs::read_to_string(format!("{directory}/nodes.json")).unwrap();
     let ours = run_ours(&backup, &Shell::default(), &[]);
-    super::assert_same(&backup, &ours, &theirs);
+    super::assert_same(&backup, &ours, &real);
     let described = fs::read_to_string(format!("{directory}/nodes.json")).unwrap();
-    assert_eq!(described, theirs_described);
+    assert_eq!(described, real_described);
     comparison.same(&["--cluster", "backup", &first, "/nosuch/directory/"]);
 
     let fill = || {
@@ -164,12 +164,12 @@ fn backups_and_imports_are_alike_15_16() {
             servers.call(number, "FLUSHALL");
         }
         // Use a single key, because the order of SCAN depends on the server's hash table.
-        servers.tell(source, "SET imp:0 0");
+        servers.call_ok(source, "SET imp:0 0");
     };
     let import = ["--cluster", "import", &first, "--cluster-from", &servers.address(source)];
-    assert_eq!(comparison.same_but_for_order_and_ids(fill, &import).exit, 0);
+    assert_eq!(comparison.same_ignoring_order_and_ids(fill, &import).exit, 0);
     assert_eq!(comparison.same(&import).exit, 0);
     let copy = [&import[..], &["--cluster-copy"]].concat();
-    assert_eq!(comparison.same_but_for_order_and_ids(fill, &copy).exit, 0);
+    assert_eq!(comparison.same_ignoring_order_and_ids(fill, &copy).exit, 0);
     assert_eq!(comparison.same(&copy).exit, 1);
 }

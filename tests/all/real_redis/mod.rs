@@ -8,8 +8,8 @@
 mod client;
 mod fixing;
 mod joining;
-mod looking;
-mod moving;
+mod read_only;
+mod resharding;
 mod outages;
 mod planned_stops;
 mod power_losses;
@@ -17,7 +17,7 @@ mod serving;
 
 use crate::support::masking;
 use crate::support::real::{Binaries, Servers};
-use crate::support::tcp_host::{Ran, run_ours};
+use crate::support::tcp_host::{CliOutput, run_ours};
 use redis_cluster_sim::admin::Shell;
 
 /// Starts three masters, joined by the real redis-cli, and `spare` servers outside the cluster.
@@ -38,54 +38,54 @@ struct Comparison<'a> {
 
 impl Comparison<'_> {
     /// Compares a command that does not modify the cluster.
-    fn same(&self, words: &[&str]) -> Ran {
+    fn same(&self, words: &[&str]) -> CliOutput {
         self.same_after(|| {}, words, &[])
     }
 
     /// Compares a command, calling `prepare` before each run and passing `input` on stdin. Gossip
     /// can change the state between runs, so a mismatch is retried twice.
-    fn same_after(&self, prepare: impl Fn(), words: &[&str], input: &[&str]) -> Ran {
+    fn same_after(&self, prepare: impl Fn(), words: &[&str], input: &[&str]) -> CliOutput {
         let run = || {
             prepare();
-            let theirs = self.binaries.run_cli(words, input);
+            let real = self.binaries.run_cli(words, input);
             prepare();
-            (run_ours(words, &Shell::default(), input), theirs)
+            (run_ours(words, &Shell::default(), input), real)
         };
-        let (mut ours, mut theirs) = run();
+        let (mut ours, mut real) = run();
         for _ in 0..2 {
-            if ours != theirs {
-                (ours, theirs) = run();
+            if ours != real {
+                (ours, real) = run();
             }
         }
-        assert_same(words, &ours, &theirs);
+        assert_same(words, &ours, &real);
         ours
     }
 
     /// Compares a command, ignoring node IDs and the order of nodes.
-    fn same_but_for_order_and_ids(&self, prepare: impl Fn(), words: &[&str]) -> Ran {
+    fn same_ignoring_order_and_ids(&self, prepare: impl Fn(), words: &[&str]) -> CliOutput {
         prepare();
-        let theirs = comparable(self.binaries.run_cli(words, &[]));
+        let real = comparable(self.binaries.run_cli(words, &[]));
         prepare();
         let ours = comparable(run_ours(words, &Shell::default(), &[]));
-        assert_same(words, &ours, &theirs);
+        assert_same(words, &ours, &real);
         ours
     }
 }
 
 /// Masks node IDs, sorts the nodes, and removes the progress dots printed while nodes join.
-fn comparable(ran: Ran) -> Ran {
+fn comparable(ran: CliOutput) -> CliOutput {
     let text = masking::sort_by_address(&masking::sort_listings(&masking::ids(&ran.stdout)));
     let lines =
         text.split_inclusive('\n').filter(|line| !line.trim_matches(['.', '\n']).is_empty());
-    Ran { stdout: lines.collect(), stderr: masking::ids(&ran.stderr), exit: ran.exit }
+    CliOutput { stdout: lines.collect(), stderr: masking::ids(&ran.stderr), exit: ran.exit }
 }
 
-fn assert_same(words: &[&str], ours: &Ran, theirs: &Ran) {
-    let mut lines = ours.stdout.lines().zip(theirs.stdout.lines());
-    if let Some((ours, theirs)) = lines.find(|(ours, theirs)| ours != theirs) {
-        panic!("{words:?}: the real redis-cli printed\n{theirs}\nthe simulated one printed\n{ours}");
+fn assert_same(words: &[&str], ours: &CliOutput, real: &CliOutput) {
+    let mut lines = ours.stdout.lines().zip(real.stdout.lines());
+    if let Some((ours, real)) = lines.find(|(ours, real)| ours != real) {
+        panic!("{words:?}: the real redis-cli printed\n{real}\nthe simulated one printed\n{ours}");
     }
-    assert_eq!(ours.stdout, theirs.stdout, "stdout of {words:?}");
-    assert_eq!(ours.stderr, theirs.stderr, "stderr of {words:?}");
-    assert_eq!(ours.exit, theirs.exit, "exit code of {words:?}");
+    assert_eq!(ours.stdout, real.stdout, "stdout of {words:?}");
+    assert_eq!(ours.stderr, real.stderr, "stderr of {words:?}");
+    assert_eq!(ours.exit, real.exit, "exit code of {words:?}");
 }

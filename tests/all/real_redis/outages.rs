@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use redis_cluster_sim::scenario::draft;
 use redis_cluster_sim::sweep::Distribution;
 use redis_cluster_sim::time::Span;
-use redis_cluster_sim::whatif::{Bench, WhatifQuestion};
+use redis_cluster_sim::whatif::{TrialRunner, WhatifQuestion};
 
 use crate::support::real::{Binaries, Servers};
 
@@ -22,7 +22,7 @@ fn writable(servers: &Servers, dead: Option<usize>) -> Option<usize> {
     others.find(|&number| servers.call(number, "SET b value").error().is_none())
 }
 
-fn is_well(servers: &Servers) -> bool {
+fn is_healthy(servers: &Servers) -> bool {
     (0..NODES).all(|number| {
         let nodes = servers.call(number, "CLUSTER NODES");
         let nodes = nodes.text().unwrap_or_default().to_owned();
@@ -37,7 +37,7 @@ fn is_well(servers: &Servers) -> bool {
 
 #[test]
 #[ignore = "needs real servers: see .ci/run"]
-fn a_dead_master_is_missed_for_as_long_as_it_is_said() {
+fn outage_after_a_kill_matches_the_prediction() {
     let Some(binaries) = Binaries::find() else { return };
     let mut servers = Servers::start(&binaries, 0);
     for _ in 0..NODES {
@@ -48,7 +48,7 @@ fn a_dead_master_is_missed_for_as_long_as_it_is_said() {
     words.extend(addresses.iter().map(String::as_str));
     words.extend(["--cluster-replicas", "1", "--cluster-yes"]);
     assert_eq!(binaries.run_cli(&words, &[]).exit, 0);
-    servers.wait_until("replicas with their data", || is_well(&servers));
+    servers.wait_until("replicas with their data", || is_healthy(&servers));
     let listing = servers.call(0, "CLUSTER NODES").text().unwrap().to_owned();
 
     let mut real = Vec::new();
@@ -61,8 +61,8 @@ fn a_dead_master_is_missed_for_as_long_as_it_is_said() {
             thread::sleep(PAUSE);
         }
         real.push(Span::micros(killed.elapsed().as_micros() as u64));
-        servers.start_again(master, &[]);
-        servers.wait_until("the old master as a replica", || is_well(&servers));
+        servers.restart(master, &[]);
+        servers.wait_until("the old master as a replica", || is_healthy(&servers));
         // Vary the delay so that each kill lands at a different phase of the ping cycle.
         thread::sleep(Duration::from_millis(500 + 53 * round as u64));
     }
@@ -81,20 +81,20 @@ fn a_dead_master_is_missed_for_as_long_as_it_is_said() {
         files: &|_| Err("there are none".to_owned()),
     };
     let pool = rayon::ThreadPoolBuilder::new().build().unwrap();
-    let answer = question.answer_in_short(&Bench { pool: &pool, done: &|| () }).unwrap();
-    let said = answer.trial.outage(&answer.hit);
+    let answer = question.answer_without_advice(&TrialRunner { pool: &pool, done: &|| () }).unwrap();
+    let predicted = answer.trial.outage(&answer.hit);
     let ms = |span: Option<Span>| span.unwrap().as_millis() as i64;
     let [least, median, most] = [0, 50, 100].map(|at| ms(real.percentile(at)));
     let shown = format!(
         "{KILLS} kills: {least}, {median}, {most} ms; predicted: {:?}, {:?}, {:?}",
-        said.percentile(0),
-        said.median(),
-        said.worst()
+        predicted.percentile(0),
+        predicted.median(),
+        predicted.worst()
     );
     eprintln!("{shown}");
     // Simulated clients wait up to a second before they retry.
-    let late = said.median().as_millis() as i64 - median;
+    let late = predicted.median().as_millis() as i64 - median;
     assert!((-300..1_000).contains(&late), "{shown}");
-    assert!(most < said.worst().as_millis() as i64 + 500, "{shown}");
-    assert!(least > said.percentile(0).as_millis() as i64 - 1_000, "{shown}");
+    assert!(most < predicted.worst().as_millis() as i64 + 500, "{shown}");
+    assert!(least > predicted.percentile(0).as_millis() as i64 - 1_000, "{shown}");
 }

@@ -10,7 +10,7 @@ use redis_cluster_sim::resp::args;
 use redis_cluster_sim::scenario::draft;
 use redis_cluster_sim::time::Span;
 use redis_cluster_sim::whatif::advice::command_to;
-use redis_cluster_sim::whatif::{Advice, Answer, Bench, WhatifQuestion};
+use redis_cluster_sim::whatif::{Advice, Answer, TrialRunner, WhatifQuestion};
 
 use crate::support::real::{Binaries, Servers};
 use redis_cluster_sim::real::client::RespClient;
@@ -21,7 +21,7 @@ const NODE_TIMEOUT: &str = "15000";
 /// One key per master, in the order in which `redis-cli --cluster create` assigns slots.
 const KEYS: [&str; 3] = ["b", "c", "a"];
 /// Gaps shorter than this do not count as an outage.
-const A_MOMENT: Duration = Duration::from_millis(500);
+const OUTAGE_THRESHOLD: Duration = Duration::from_millis(500);
 
 /// Starts three masters with one replica each. Server 0 owns the first slot range.
 fn cluster(binaries: &Binaries) -> Servers {
@@ -70,7 +70,7 @@ fn longest_gap(ports: &[u16], key: &str, is_over: &AtomicBool) -> Duration {
 }
 
 /// Runs `act` and returns the longest write outage for each master's slots.
-fn missed(servers: &mut Servers, act: impl FnOnce(&mut Servers)) -> [Duration; 3] {
+fn measure_outages(servers: &mut Servers, act: impl FnOnce(&mut Servers)) -> [Duration; 3] {
     let ports: Vec<u16> = (0..NODES).map(|number| servers.port(number)).collect();
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
@@ -85,7 +85,7 @@ fn missed(servers: &mut Servers, act: impl FnOnce(&mut Servers)) -> [Duration; 3
 }
 
 /// Returns the prediction of `sim whatif` for `fault` on this cluster.
-fn said(servers: &Servers, fault: &str) -> Answer {
+fn predict(servers: &Servers, fault: &str) -> Answer {
     let listing = servers.call(0, "CLUSTER NODES").text().unwrap().to_owned();
     let question = WhatifQuestion {
         faults: vec![fault.replace("MASTER", &servers.address(0))],
@@ -98,13 +98,13 @@ fn said(servers: &Servers, fault: &str) -> Answer {
         files: &|_| Err("there are none".to_owned()),
     };
     let pool = rayon::ThreadPoolBuilder::new().build().unwrap();
-    question.answer(&Bench { pool: &pool, done: &|| () }).unwrap()
+    question.answer(&TrialRunner { pool: &pool, done: &|| () }).unwrap()
 }
 
 /// Asserts that only the first master's slots were unavailable, and for about the predicted time.
-fn only_its_slots(servers: &Servers, fault: &str, missed: [Duration; 3]) {
-    let answer = said(servers, fault);
-    let [its, other, third] = missed;
+fn assert_outage_as_predicted(servers: &Servers, fault: &str, outages: [Duration; 3]) {
+    let answer = predict(servers, fault);
+    let [first, other, third] = outages;
     let port_of = |&at: &usize| {
         let master = answer.plan.masters[at].node;
         answer.plan.nodes[master.index()].address.port()
@@ -112,12 +112,12 @@ fn only_its_slots(servers: &Servers, fault: &str, missed: [Duration; 3]) {
     let hit: Vec<u16> = answer.hit.iter().map(port_of).collect();
     assert_eq!(hit, [servers.port(0)], "{fault}");
     assert_eq!(answer.trial.outage(&answer.others).worst(), Span::ZERO, "{fault}");
-    assert!(other < A_MOMENT && third < A_MOMENT, "{fault}: {missed:?}");
-    let said = answer.trial.outage(&answer.hit).median().as_millis() as i64;
-    let shown = format!("{fault}: {missed:?}, predicted {said} ms");
+    assert!(other < OUTAGE_THRESHOLD && third < OUTAGE_THRESHOLD, "{fault}: {outages:?}");
+    let predicted = answer.trial.outage(&answer.hit).median().as_millis() as i64;
+    let shown = format!("{fault}: {outages:?}, predicted {predicted} ms");
     eprintln!("{shown}");
     // Simulated clients wait up to a second before they retry.
-    assert!((-500..1_200).contains(&(said - its.as_millis() as i64)), "{shown}");
+    assert!((-500..1_200).contains(&(predicted - first.as_millis() as i64)), "{shown}");
 }
 
 fn shut_down(binaries: &Binaries, servers: &mut Servers, number: usize) {
@@ -131,11 +131,11 @@ fn shut_down(binaries: &Binaries, servers: &mut Servers, number: usize) {
 fn a_restart_is_noticed_in_the_slots_of_one_master() {
     let Some(binaries) = Binaries::find() else { return };
     let mut servers = cluster(&binaries);
-    let missed = missed(&mut servers, |servers| {
+    let outages = measure_outages(&mut servers, |servers| {
         shut_down(&binaries, servers, 0);
-        servers.start_again(0, &[]);
+        servers.restart(0, &[]);
     });
-    only_its_slots(&servers, "restart MASTER", missed);
+    assert_outage_as_predicted(&servers, "restart MASTER", outages);
 }
 
 #[test]
@@ -143,12 +143,12 @@ fn a_restart_is_noticed_in_the_slots_of_one_master() {
 fn a_pause_below_the_node_timeout_is_noticed_in_the_slots_of_one_master() {
     let Some(binaries) = Binaries::find() else { return };
     let mut servers = cluster(&binaries);
-    let missed = missed(&mut servers, |servers| {
+    let outages = measure_outages(&mut servers, |servers| {
         servers.pause(0);
         thread::sleep(Duration::from_secs(5));
         servers.resume(0);
     });
-    only_its_slots(&servers, "pause MASTER for 5s", missed);
+    assert_outage_as_predicted(&servers, "pause MASTER for 5s", outages);
 }
 
 #[test]
@@ -156,20 +156,20 @@ fn a_pause_below_the_node_timeout_is_noticed_in_the_slots_of_one_master() {
 fn a_master_that_is_dead_for_five_seconds_is_not_replaced() {
     let Some(binaries) = Binaries::find() else { return };
     let mut servers = cluster(&binaries);
-    let missed = missed(&mut servers, |servers| {
+    let outages = measure_outages(&mut servers, |servers| {
         servers.kill(0);
         thread::sleep(Duration::from_secs(5));
-        servers.start_again(0, &[]);
+        servers.restart(0, &[]);
     });
-    only_its_slots(&servers, "kill MASTER for 5s", missed);
+    assert_outage_as_predicted(&servers, "kill MASTER for 5s", outages);
 }
 
 #[test]
 #[ignore = "needs real servers: see .ci/run"]
-fn nobody_misses_a_master_whose_replica_has_taken_over_before() {
+fn failover_before_a_stop_avoids_the_outage() {
     let Some(binaries) = Binaries::find() else { return };
     let mut servers = cluster(&binaries);
-    let answer = said(&servers, "stop MASTER");
+    let answer = predict(&servers, "stop MASTER");
     let first = answer.advice.iter().find_map(|advice| match advice {
         Advice::FailOverFirst { replicas, outage, .. } => Some((replicas.clone(), outage.worst())),
         _ => None,
@@ -177,7 +177,7 @@ fn nobody_misses_a_master_whose_replica_has_taken_over_before() {
     let (replicas, outage) = first.expect("the advice should be to fail over first");
     assert_eq!((replicas.len(), outage), (1, Span::ZERO));
     let command = command_to(&answer.plan, replicas[0], "cluster failover");
-    let missed = missed(&mut servers, |servers| {
+    let outages = measure_outages(&mut servers, |servers| {
         let words: Vec<&str> = command.split(' ').skip(1).collect();
         assert_eq!(binaries.run_cli(&words, &[]).stdout, "OK\n");
         servers.wait_until("a new master", || {
@@ -186,6 +186,6 @@ fn nobody_misses_a_master_whose_replica_has_taken_over_before() {
         });
         shut_down(&binaries, servers, 0);
     });
-    eprintln!("{missed:?}");
-    assert!(missed.iter().all(|gap| *gap < A_MOMENT), "{missed:?}");
+    eprintln!("{outages:?}");
+    assert!(outages.iter().all(|gap| *gap < OUTAGE_THRESHOLD), "{outages:?}");
 }

@@ -41,7 +41,7 @@ impl Cluster {
         // Use a short node timeout while the cluster forms, to speed up gossip.
         let set_timeout = |servers: &Servers, timeout: &str| {
             let command = format!("CONFIG SET cluster-node-timeout {timeout}");
-            (0..count).for_each(|number| servers.tell(number, &command));
+            (0..count).for_each(|number| servers.call_ok(number, &command));
         };
         set_timeout(&servers, "1000");
         let mut order: Vec<usize> = (0..count).collect();
@@ -93,7 +93,7 @@ impl Cluster {
     }
 
     fn tell(&self, node: usize, command: &str) {
-        self.servers.tell(self.order[node], command);
+        self.servers.call_ok(self.order[node], command);
     }
 
     fn info(&self, node: usize, field: &str) -> String {
@@ -105,7 +105,7 @@ impl Cluster {
     }
 
     fn start_again(&mut self, node: usize, settings: &[&str]) {
-        self.servers.start_again(self.order[node], settings);
+        self.servers.restart(self.order[node], settings);
     }
 
     /// Returns a node's log, across all of its restarts.

@@ -21,13 +21,13 @@ fn version_of(servers: &Servers) -> String {
     }
 }
 
-fn waits(served: &mut Served, until: &str) {
+fn wait_until(served: &mut Served, until: &str) {
     let reply = served.sim(&format!("wait until {until} within 30s"));
     assert!(matches!(&reply, Reply::Status(text) if text.starts_with("OK")), "{until}: {reply:?}");
 }
 
 /// Returns the ID, address, flags, master and slots of each node in a listing, sorted.
-fn picture(listing: &Reply) -> Vec<String> {
+fn topology(listing: &Reply) -> Vec<String> {
     let line = |line: &str| {
         let columns: Vec<&str> = line.split(' ').collect();
         let flags = columns[2].trim_start_matches("myself,");
@@ -41,7 +41,7 @@ fn picture(listing: &Reply) -> Vec<String> {
 
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
-fn a_real_master_joins_votes_and_is_missed() {
+fn real_master_joins_votes_and_is_detected_as_failed() {
     let Some(binaries) = Binaries::find() else { return };
     let mut servers = Servers::start(&binaries, 1);
     let (real, address) = (servers.port(0), servers.address(0));
@@ -49,14 +49,14 @@ fn a_real_master_joins_votes_and_is_missed() {
     let timeout = "config.cluster-node-timeout=3000";
     let mut served = serve(&["--real", &address, "--as", &version, "--set", timeout]);
     let first = served.port;
-    let [victim, heir] = [first + 2, first + 5];
+    let [victim, replica] = [first + 2, first + 5];
 
     let mut client = Client::connect(first);
-    assert_eq!(client.says(&["CLUSTER", "MEET", "127.0.0.1", &real.to_string()]), Reply::ok());
+    assert_eq!(client.call(&["CLUSTER", "MEET", "127.0.0.1", &real.to_string()]), Reply::ok());
     let mut agree = |count: usize| {
         wait_for("matching listings", || {
-            let mine = picture(&client.says(&["CLUSTER", "NODES"]));
-            (mine.len() == count && mine == picture(&servers.call(0, "CLUSTER NODES")))
+            let mine = topology(&client.call(&["CLUSTER", "NODES"]));
+            (mine.len() == count && mine == topology(&servers.call(0, "CLUSTER NODES")))
                 .then_some(())
         });
     };
@@ -67,19 +67,19 @@ fn a_real_master_joins_votes_and_is_missed() {
     // Migrate a slot and its key to the real server.
     let virtual_address = format!("127.0.0.1:{first}");
     let mut owner = Client::connect(first);
-    assert_eq!(owner.says(&["SET", "{06S}key", "apples"]), Reply::ok(), "the first node should own slot 0");
+    assert_eq!(owner.call(&["SET", "{06S}key", "apples"]), Reply::ok(), "the first node should own slot 0");
     let id = servers.id(0);
-    let mine = owner.says(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
-    servers.tell(0, &format!("CLUSTER SETSLOT 0 IMPORTING {mine}"));
-    assert_eq!(owner.says(&["CLUSTER", "SETSLOT", "0", "MIGRATING", &id]), Reply::ok());
+    let mine = owner.call(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
+    servers.call_ok(0, &format!("CLUSTER SETSLOT 0 IMPORTING {mine}"));
+    assert_eq!(owner.call(&["CLUSTER", "SETSLOT", "0", "MIGRATING", &id]), Reply::ok());
     let migrate = ["MIGRATE", "127.0.0.1", &real.to_string(), "{06S}key", "0", "5000"];
-    assert_eq!(owner.says(&migrate), Reply::ok());
-    servers.tell(0, &format!("CLUSTER SETSLOT 0 NODE {id}"));
-    assert_eq!(owner.says(&["CLUSTER", "SETSLOT", "0", "NODE", &id]), Reply::ok());
+    assert_eq!(owner.call(&migrate), Reply::ok());
+    servers.call_ok(0, &format!("CLUSTER SETSLOT 0 NODE {id}"));
+    assert_eq!(owner.call(&["CLUSTER", "SETSLOT", "0", "NODE", &id]), Reply::ok());
     agree(7);
     assert_eq!(servers.call(0, "GET {06S}key"), Reply::bulk("apples"));
     // The real and the simulated node redirect clients to each other.
-    let moved = owner.says(&["GET", "{06S}key"]);
+    let moved = owner.call(&["GET", "{06S}key"]);
     assert_eq!(moved.error(), Some(format!("MOVED 0 {address}").as_str()));
     let moved = servers.call(0, "GET b");
     assert_eq!(moved.error(), Some(format!("MOVED 3300 {virtual_address}").as_str()));
@@ -87,17 +87,17 @@ fn a_real_master_joins_votes_and_is_missed() {
     // This election needs the real master's vote, because only two of the four masters are
     // simulated and alive.
     assert_eq!(served.sim(&format!("kill {victim}")), Reply::ok());
-    waits(&mut served, &format!("{heir} sees {heir} master"));
+    wait_until(&mut served, &format!("{replica} sees {replica} master"));
     agree(7);
     // Partitions apply to the real server too.
     assert_eq!(served.sim(&format!("partition {real} | rest for 10s")), Reply::ok());
-    waits(&mut served, &format!("{first} sees {real} fail"));
+    wait_until(&mut served, &format!("{first} sees {real} fail"));
     wait_for("the isolated server to report cluster_state:fail", || {
         (servers.cluster_info(0, "cluster_state") == "fail").then_some(())
     });
-    waits(&mut served, &format!("not {first} sees {real} fail"));
-    waits(&mut served, &format!("{first} sees {real} connected"));
+    wait_until(&mut served, &format!("not {first} sees {real} fail"));
+    wait_until(&mut served, &format!("{first} sees {real} connected"));
 
     servers.kill(0);
-    waits(&mut served, &format!("{first} sees {real} fail"));
+    wait_until(&mut served, &format!("{first} sees {real} fail"));
 }

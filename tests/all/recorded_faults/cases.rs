@@ -17,7 +17,7 @@ pub(crate) struct Case {
     pub(crate) masters: usize,
     pub(crate) replicas: usize,
     /// Whether each node runs on its own host.
-    pub(crate) apart: bool,
+    pub(crate) separate_hosts: bool,
     /// The first word of the step or log line from which times are measured.
     pub(crate) fault: &'static str,
     /// The fsync latencies for nodes.conf. Successive runs cycle through them.
@@ -33,7 +33,7 @@ pub(crate) fn on_one_host(name: &str, fault: &'static str, steps: &[&str]) -> Ca
     let variants = vec![steps];
     let name = name.to_owned();
     let syncs = &[IN_MEMORY, ON_DISK];
-    Case { name, masters: 3, replicas: 1, apart: false, fault, syncs, variants }
+    Case { name, masters: 3, replicas: 1, separate_hosts: false, fault, syncs, variants }
 }
 
 /// Builds a case that partitions five masters with one replica each for 1.5 to 60 s.
@@ -49,7 +49,7 @@ pub(crate) fn partition(shape: &str) -> Case {
         lengths.iter().flat_map(|&(length, times)| vec![variant(length); times]).collect();
     let fault = cut(shape)[0].split(' ').next().unwrap_or_default();
     let (name, syncs) = (shape.to_owned(), &[IN_MEMORY]);
-    Case { name, masters: 5, replicas: 1, apart: true, fault, syncs, variants }
+    Case { name, masters: 5, replicas: 1, separate_hosts: true, fault, syncs, variants }
 }
 
 fn cut(shape: &str) -> &'static [&'static str] {
@@ -75,7 +75,7 @@ impl Case {
     pub(crate) fn scenario(&self, run: usize) -> String {
         let nodes = self.nodes();
         let ip = |node: usize| {
-            if self.apart { format!("10.0.0.{}", node + 1) } else { "127.0.0.1".into() }
+            if self.separate_hosts { format!("10.0.0.{}", node + 1) } else { "127.0.0.1".into() }
         };
         let mut tables = String::new();
         let mut steps = vec!["wait 0s..1s".to_owned()];

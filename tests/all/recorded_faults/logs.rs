@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::runner::record::{Ending, Record, Sink, What};
+use redis_cluster_sim::runner::record::{Ending, Record, Sink, RecordEvent};
 use redis_cluster_sim::runner::{self, LiveLogs, Options};
 use redis_cluster_sim::scenario;
 use redis_cluster_sim::scenario::diagnostic::Diagnostic;
@@ -12,7 +12,7 @@ use redis_cluster_sim::time::Time;
 
 /// How the matching log lines are reduced to one value.
 #[derive(Debug, Clone, Copy)]
-enum Take {
+enum Aggregate {
     Count,
     First,
     Last,
@@ -20,33 +20,33 @@ enum Take {
 
 /// Each measure's name in the recording, the log line prefixes that it matches, and how the matches
 /// are aggregated.
-const MEASURES: [(&str, &[&str], Take); 14] = [
-    ("marking", &["Marking node"], Take::Count),
-    ("fail", &["Marking node", "FAIL message"], Take::Last),
-    ("down", &["Cluster state changed: fail"], Take::First),
-    ("down-lines", &["Cluster state changed: fail"], Take::Count),
-    ("election", &["Starting a failover election"], Take::First),
-    ("votes", &["Failover auth granted"], Take::Count),
-    ("vote", &["Failover auth granted"], Take::Last),
-    ("won", &["Failover election won"], Take::First),
-    ("demoted", &["Configuration change detected"], Take::First),
-    ("cleared", &["Clear FAIL"], Take::Last),
-    ("ok", &["Cluster state changed: ok"], Take::Last),
+const MEASURES: [(&str, &[&str], Aggregate); 14] = [
+    ("marking", &["Marking node"], Aggregate::Count),
+    ("fail", &["Marking node", "FAIL message"], Aggregate::Last),
+    ("down", &["Cluster state changed: fail"], Aggregate::First),
+    ("down-lines", &["Cluster state changed: fail"], Aggregate::Count),
+    ("election", &["Starting a failover election"], Aggregate::First),
+    ("votes", &["Failover auth granted"], Aggregate::Count),
+    ("vote", &["Failover auth granted"], Aggregate::Last),
+    ("won", &["Failover election won"], Aggregate::First),
+    ("demoted", &["Configuration change detected"], Aggregate::First),
+    ("cleared", &["Clear FAIL"], Aggregate::Last),
+    ("ok", &["Cluster state changed: ok"], Aggregate::Last),
     (
         "reset",
         &["Error reply to PING from master: '-Reading from master: Connection reset"],
-        Take::Count,
+        Aggregate::Count,
     ),
-    ("full", &["Full resync from"], Take::Count),
+    ("full", &["Full resync from"], Aggregate::Count),
     // Matches a `wait until` step rather than a log line.
-    ("seen", &["wait until all sees"], Take::Last),
+    ("seen", &["wait until all sees"], Aggregate::Last),
 ];
 
 /// Steps that end a fault.
 const ENDS: [&str; 2] = ["heal", "resume"];
 
 /// A sink that collects log lines and the start and end times of the fault.
-struct Notes {
+struct LogCollector {
     /// The first word of the step or log line that marks the start of the fault.
     word: &'static str,
     /// Log lines and completed steps, with their timestamps.
@@ -55,16 +55,16 @@ struct Notes {
     end: Option<Time>,
 }
 
-impl Sink for Notes {
+impl Sink for LogCollector {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match &record.what {
-            What::Log { line, .. } => {
+            RecordEvent::Log { line, .. } => {
                 if line.text.split(' ').next() == Some(self.word) {
                     self.fault.get_or_insert(record.at);
                 }
                 self.lines.push((record.at, line.text.clone()));
             }
-            What::Step(text, took) => {
+            RecordEvent::Step(text, took) => {
                 let word = text.split(' ').next().unwrap_or_default();
                 let began = Time(record.at.0 - took.time.0);
                 if word == self.word {
@@ -89,7 +89,7 @@ pub(crate) type Measured = BTreeMap<String, u64>;
 /// Returns true if the measure is a count rather than a timing.
 pub(crate) fn is_count(measure: &str) -> bool {
     let name = measure.trim_start_matches('+');
-    MEASURES.iter().any(|(known, _, take)| *known == name && matches!(take, Take::Count))
+    MEASURES.iter().any(|(known, _, take)| *known == name && matches!(take, Aggregate::Count))
 }
 
 /// Runs a scenario and measures it. Timings are relative to the first step or log line whose first
@@ -100,29 +100,29 @@ pub(crate) fn measure(text: &str, fault: &'static str, seed: u64) -> Measured {
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let options =
         Options { live_logs: LiveLogs::All, seed: Some(Seed(seed)), ..Options::default() };
-    let mut notes = Notes { word: fault, lines: Vec::new(), fault: None, end: None };
+    let mut notes = LogCollector { word: fault, lines: Vec::new(), fault: None, end: None };
     let finished = runner::run(&plan, &options, &mut notes);
     // A short partition may heal before it affects any packet. The runner reports that as an error,
     // but it is a valid sample here.
-    let met_nothing = |mistake: &Diagnostic| mistake.message == "this fault had no effect";
+    let had_no_effect = |error: &Diagnostic| error.message == "this fault had no effect";
     let summary = &finished.summary;
     let is_done =
-        summary.ending == Ending::Done || summary.failure.as_ref().is_some_and(met_nothing);
+        summary.ending == Ending::Done || summary.failure.as_ref().is_some_and(had_no_effect);
     assert!(is_done, "seed {seed}: {:?}", summary.failure);
     let fault = notes.fault.expect("every case has a fault");
     let end = notes.end.unwrap_or(Time(u64::MAX));
     let mut measured = Measured::new();
     for (name, starts, take) in MEASURES {
         for (sign, from, to) in [("", fault, end), ("+", end, Time(u64::MAX))] {
-            let about = |(at, line): &&(Time, String)| {
+            let is_match = |(at, line): &&(Time, String)| {
                 (from..to).contains(at) && starts.iter().any(|start| line.starts_with(start))
             };
             let mut times =
-                notes.lines.iter().filter(about).map(|(at, _)| at.since(from).as_millis());
+                notes.lines.iter().filter(is_match).map(|(at, _)| at.since(from).as_millis());
             let value = match take {
-                Take::Count => Some(times.count() as u64),
-                Take::First => times.next(),
-                Take::Last => times.next_back(),
+                Aggregate::Count => Some(times.count() as u64),
+                Aggregate::First => times.next(),
+                Aggregate::Last => times.next_back(),
             };
             measured.extend(value.map(|value| (format!("{sign}{name}"), value)));
         }

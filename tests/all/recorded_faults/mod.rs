@@ -12,14 +12,14 @@ use cases::{Case, ON_DISK, on_one_host, partition};
 
 #[test]
 #[ignore = "simulates 1,092 partitions; use a release build"]
-fn partitions_of_all_shapes_are_noticed_and_healed_as_by_real_nodes() {
+fn partitions_match_real_clusters() {
     let shapes = ["master-alone", "replica-alone", "two-pairs", "deaf", "mute", "pair", "halves"];
     recorded::assert_like_real(shapes.map(partition));
 }
 
 #[test]
 #[ignore = "simulates 1,080 failovers; use a release build"]
-fn manual_failovers_of_all_kinds_go_as_real_ones() {
+fn manual_failovers_match_real_clusters() {
     let plain = "send on {r0} cluster failover";
     let failover = |name: &str, steps: &[&str]| {
         let steps = [steps, &["wait 6s"]].concat();
@@ -39,7 +39,7 @@ fn manual_failovers_of_all_kinds_go_as_real_ones() {
 
 #[test]
 #[ignore = "simulates 576 pauses; use a release build"]
-fn a_master_that_was_stopped_for_a_while_is_seen_as_by_real_nodes() {
+fn paused_masters_match_real_clusters() {
     recorded::assert_like_real([1, 2, 4, 8].map(|seconds| {
         let (name, wait) = (format!("pause-{seconds}000"), format!("wait {seconds}s"));
         // Only the 8 s pause always causes a failover.
@@ -51,7 +51,7 @@ fn a_master_that_was_stopped_for_a_while_is_seen_as_by_real_nodes() {
 
 #[test]
 #[ignore = "simulates 360 crashes; half of real replicas see a reset on a busy host, 3 of 36 on an idle one"]
-fn a_replica_loses_its_master_as_a_real_one_does() {
+fn master_loss_matches_real_clusters() {
     recorded::assert_like_real([
         on_one_host("kill", "kill", &["kill {m0}", "wait 10s"]),
         on_one_host("term", "stop", &["stop {m0}", "wait 10s"]),
@@ -60,7 +60,7 @@ fn a_replica_loses_its_master_as_a_real_one_does() {
 
 #[test]
 #[ignore = "simulates 384 crashes in large clusters; use a release build"]
-fn clusters_of_9_to_48_nodes_replace_a_dead_master_as_real_ones() {
+fn failovers_with_9_to_48_nodes_match_real_clusters() {
     recorded::assert_like_real([(3, 2), (9, 1), (15, 1), (24, 1)].map(|(masters, replicas)| {
         let name = format!("nodes-{}", masters * (1 + replicas));
         // Measure from the first FAIL, because the time until then depends on real cron jitter.

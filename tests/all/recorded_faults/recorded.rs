@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::cases::Case;
 use super::logs::{Measured, is_count, measure};
-use crate::bands::{EXEC_MS as LATE_MS, chance_of_same};
+use crate::bands::{EXEC_MS as LATE_MS, ks_p_value};
 
 /// The recorded measurements: one line per case and measure, with a value for each real run in
 /// which the event occurred.
@@ -15,12 +15,12 @@ const REAL: &str = include_str!("../../data/faults.csv");
 const SIGNIFICANT: f64 = 0.001;
 
 /// The number of simulated runs per real run. Large clusters use the smaller factor.
-const FOR_EACH: usize = 6;
-const FOR_EACH_LARGE: usize = 2;
+const RUNS_PER_SAMPLE: usize = 6;
+const RUNS_PER_LARGE_SAMPLE: usize = 2;
 
 /// The minimum sample size for comparing distributions. For smaller samples, only the frequency of
 /// the event is compared.
-const FEWEST: usize = 5;
+const MIN_SAMPLES: usize = 5;
 
 /// The values that real clusters produced for one measure of a case.
 struct Real {
@@ -67,25 +67,25 @@ pub(crate) fn assert_like_real(cases: impl IntoIterator<Item = Case>) {
     for case in cases {
         let real = real(&case.name);
         assert!(!real.is_empty(), "no recording for {}", case.name);
-        let for_each = if case.nodes() > 20 { FOR_EACH_LARGE } else { FOR_EACH };
-        let ours = simulate(&case, real[0].runs * for_each);
+        let factor = if case.nodes() > 20 { RUNS_PER_LARGE_SAMPLE } else { RUNS_PER_SAMPLE };
+        let ours = simulate(&case, real[0].runs * factor);
         for Real { measure, runs, values } in real {
-            let mine: Vec<u64> = ours.iter().filter_map(|run| run.get(measure).copied()).collect();
+            let simulated: Vec<u64> = ours.iter().filter_map(|run| run.get(measure).copied()).collect();
             let happened = |times: &[u64], runs| -> Vec<u64> {
                 (0..runs).map(|run| u64::from(run < times.len())).collect()
             };
-            let mut chance =
-                chance_of_same(&happened(&values, runs), &happened(&mine, ours.len()), 0);
-            if values.len() >= FEWEST && mine.len() >= FEWEST {
+            let mut p_value =
+                ks_p_value(&happened(&values, runs), &happened(&simulated, ours.len()), 0);
+            if values.len() >= MIN_SAMPLES && simulated.len() >= MIN_SAMPLES {
                 let slack = if is_count(measure) { 0 } else { LATE_MS };
-                chance = chance.min(chance_of_same(&values, &mine, slack));
+                p_value = p_value.min(ks_p_value(&values, &simulated, slack));
             }
             let counts =
-                format!("in {} of {}, real {} of {runs}", mine.len(), ours.len(), values.len());
-            let times = format!("{:?}, real {:?}", deciles(&mine), deciles(&values));
+                format!("in {} of {}, real {} of {runs}", simulated.len(), ours.len(), values.len());
+            let times = format!("{:?}, real {:?}", deciles(&simulated), deciles(&values));
             let line = format!("{} {measure}: {times}, {counts}", case.name);
-            println!("{line} ({chance:.4})");
-            if chance < SIGNIFICANT {
+            println!("{line} ({p_value:.4})");
+            if p_value < SIGNIFICANT {
                 wrong.push(line);
             }
         }

@@ -32,7 +32,7 @@ fn ask(plan: &Plan, question: &str) -> String {
     let asked =
         Question::parse(question, plan).unwrap_or_else(|error| panic!("{}", error.render()));
     let options = Options { without_logs: true, ..Options::default() };
-    let story = Story::listen(plan, &options, &asked.attention(), &mut Silence);
+    let story = Story::with_options(plan, &options, &asked.recording_options(), &mut Silence);
     match why::answer(&story, &asked, None) {
         Ok(answer) => {
             let report = redis_cluster_sim::report::why::WhyReport { question, answer: &answer };
@@ -51,7 +51,7 @@ fn explains(config: &str, steps: &[&str], question: &str, reason: &str) {
 }
 
 #[test]
-fn a_master_that_is_back_in_time_is_not_replaced_and_how_far_it_had_come_is_said() {
+fn short_outage_explains_missing_failover() {
     let question = "not 7003 info role = master";
     for (step, reason) in [
         ("kill 7000 for 1500ms", "7000 was back after 1.5 s, before any node flagged it as PFAIL"),
@@ -63,7 +63,7 @@ fn a_master_that_is_back_in_time_is_not_replaced_and_how_far_it_had_come_is_said
 }
 
 #[test]
-fn a_replica_that_may_not_or_cannot_take_over_is_named_with_its_reason() {
+fn ineligible_replica_is_named_with_the_reason() {
     let dies = ["kill 7000", "wait 20s"];
     let question = "why was there no failover?";
     explains(
@@ -88,7 +88,7 @@ fn a_replica_that_may_not_or_cannot_take_over_is_named_with_its_reason() {
 
 /// Events after the master's return must not be reported as causes.
 #[test]
-fn causes_come_from_the_time_in_which_the_master_was_away() {
+fn causes_are_limited_to_the_outage() {
     let steps = ["kill 7000 7001 for 60s", "wait 70s", "kill 7003 for 60s", "wait 70s"];
     let question = "why was 7000 not replaced?";
     explains("", &steps, question, "when only 1 of 3 masters had flagged it as PFAIL and the quorum was 2");
@@ -96,7 +96,7 @@ fn causes_come_from_the_time_in_which_the_master_was_away() {
 
 /// A node ignores ownership updates for a slot that it is importing (§5.8.3).
 #[test]
-fn a_node_that_still_refuses_clients_after_a_failover_does_not_know_the_new_owner() {
+fn importing_slot_explains_outage_after_failover() {
     for question in ["7002 state fail", "not cluster ok"] {
         let answer = why_at(&shipped("found/open_slot_stops_a_master"), question, 50);
         assert!(answer.contains("7003 took over from 7000 at 4.060"), "{answer}");
@@ -134,7 +134,7 @@ const MOVED: [&str; 7] = [
 ];
 
 #[test]
-fn nodes_that_have_all_moved_do_not_find_each_other_and_cluster_meet_helps() {
+fn moving_all_nodes_requires_cluster_meet() {
     let moved = plan_of(WITHOUT_REPLICAS, &MOVED);
     let answer = why_at(&moved, "not cluster ok", 20);
     assert!(answer.contains("has stale addresses for its peers"), "{answer}");
@@ -158,7 +158,7 @@ fn a_single_node_that_has_moved_is_found_at_once() {
 /// Answers a question about the state `seconds` after the start of the timeline.
 fn why_at(plan: &Plan, question: &str, seconds: u64) -> String {
     let asked = Question::parse(question, plan).unwrap();
-    let story = Story::listen(plan, &Options::default(), &asked.attention(), &mut Silence);
+    let story = Story::with_options(plan, &Options::default(), &asked.recording_options(), &mut Silence);
     let at = why::zero(&story) + redis_cluster_sim::time::Span::secs(seconds);
     let answer = why::answer(&story, &asked, Some(at)).unwrap();
     let report = redis_cluster_sim::report::why::WhyReport { question, answer: &answer };
@@ -166,7 +166,7 @@ fn why_at(plan: &Plan, question: &str, seconds: u64) -> String {
 }
 
 #[test]
-fn a_replica_at_the_old_address_of_its_master_dials_itself() {
+fn replica_at_its_masters_old_address_connects_to_itself() {
     let steps = [
         "kill 7000 7003",
         "move 7000 to 127.0.0.1:7100",
@@ -186,7 +186,7 @@ fn a_replica_at_the_old_address_of_its_master_dials_itself() {
 }
 
 #[test]
-fn questions_in_plain_words_are_read_as_they_are_meant() {
+fn natural_language_questions_are_parsed() {
     let plan = shipped("master_dies");
     for (questions, claim) in [
         (["7000 fail", "why did 7000 fail?"], "7000 is marked as FAIL at 2.627"),
@@ -212,12 +212,12 @@ fn questions_in_plain_words_are_read_as_they_are_meant() {
 fn the_cluster_fails_when_a_node_refuses_clients() {
     let file = common::path("scenarios/partition.toml");
     let output = sim(&["why", file.to_str().unwrap(), "cluster fail"]);
-    let said = String::from_utf8(output.stdout).unwrap();
-    assert!(said.starts_with("Not all nodes serve clients from 3.123"), "{said}");
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    assert!(stdout.starts_with("Not all nodes serve clients from 3.123"), "{stdout}");
 }
 
 #[test]
-fn without_a_question_the_main_events_are_listed_and_each_has_an_answer() {
+fn suggested_questions_all_have_answers() {
     for name in ["master_dies", "replica_too_old", "minority_with_clients"] {
         let file = common::path(&format!("scenarios/{name}.toml"));
         let file = file.to_str().unwrap();
@@ -253,7 +253,7 @@ fn the_first_questions_of_newcomers_are_understood() {
 }
 
 #[test]
-fn the_title_of_a_scenario_is_a_question_that_it_answers() {
+fn scenario_title_works_as_a_question() {
     let plan = shipped("replica_too_old");
     let title = &plan.header.title;
     for question in [title.as_str(), "why did 7003 not take over?", "why was 7000 not replaced?"] {
@@ -264,7 +264,7 @@ fn the_title_of_a_scenario_is_a_question_that_it_answers() {
 }
 
 #[test]
-fn words_that_change_nothing_are_left_out() {
+fn filler_words_are_ignored() {
     let plan = shipped("master_dies");
     for (question, same) in [
         ("why was my write lost?", "lost"),
@@ -287,14 +287,14 @@ fn words_that_change_nothing_are_left_out() {
 }
 
 #[test]
-fn a_cluster_that_was_never_down_is_said_to_be_so() {
+fn cluster_that_was_never_down_is_reported() {
     let answer = ask(&shipped("manual_failover"), "why is the cluster down?");
     assert!(answer.starts_with("the cluster was never down in this run; "), "{answer}");
     assert!(!answer.contains("`not`"), "{answer}");
 }
 
 #[test]
-fn an_ordered_failover_is_put_down_to_the_order() {
+fn manual_failover_is_attributed_to_the_command() {
     let steps = ["redis-cli -p 7003 cluster failover", "wait 5s"];
     explains(
         "",
@@ -305,7 +305,7 @@ fn an_ordered_failover_is_put_down_to_the_order() {
 }
 
 #[test]
-fn a_master_that_has_just_started_refuses_clients_for_two_seconds_and_that_is_said() {
+fn startup_delay_explains_outage() {
     let steps = ["restart 7000", "wait 10s"];
     let reason = "because 7000 has just started, and a master waits 2 s before serving";
     explains("", &steps, "why is the cluster down?", reason);
@@ -313,7 +313,7 @@ fn a_master_that_has_just_started_refuses_clients_for_two_seconds_and_that_is_sa
 }
 
 #[test]
-fn a_cluster_that_lost_its_power_is_down_because_of_that() {
+fn power_loss_explains_outage() {
     let steps = ["power-off all", "start all", "wait 10s"];
     explains("", &steps, "why is the cluster down?", "because 6 nodes lose power");
     explains(
@@ -325,7 +325,7 @@ fn a_cluster_that_lost_its_power_is_down_because_of_that() {
 }
 
 #[test]
-fn slots_go_from_a_master_by_a_failover_or_a_reshard() {
+fn lost_slots_are_attributed_to_failover_or_reshard() {
     let question = "why did 7000 lose its slots?";
     explains("", &["kill 7000", "wait 20s"], question, "7003 takes over from 7000");
     let reshard = "redis-cli --cluster reshard 127.0.0.1:7000 --cluster-from {7000.id} --cluster-to {7001.id} \
@@ -337,13 +337,13 @@ fn slots_go_from_a_master_by_a_failover_or_a_reshard() {
 #[test]
 fn a_question_with_an_unknown_word_or_node_names_it() {
     let plan = plan("", &["kill 7000", "wait 20s"]);
-    for (question, complaint) in [
+    for (question, expected) in [
         ("why did 7000 explode?", "unknown word `explode` in the question"),
         ("why did 7009 fail?", "unknown node `7009`"),
         ("why did my master fail?", "unrecognised question"),
     ] {
         let text = Question::parse(question, &plan).unwrap_err().render();
-        assert!(text.contains(complaint), "{question}\n{text}");
+        assert!(text.contains(expected), "{question}\n{text}");
     }
     let answer = ask(&plan, "why was there no failover?");
     assert!(answer.ends_with("; ask \"why was there a failover?\""), "{answer}");

@@ -39,7 +39,7 @@ impl GlibcRand {
 }
 
 #[test]
-fn the_numbers_are_those_of_the_c_library() {
+fn sequence_matches_glibc() {
     let mut rand = GlibcRand::new(1);
     assert_eq!([(); 3].map(|()| rand.next()), [1_804_289_383, 846_930_886, 1_681_692_777]);
 }

@@ -25,18 +25,18 @@ pub fn ids(text: &str) -> String {
 /// stay attached to the preceding line.
 pub fn sort_by_address(text: &str) -> String {
     let mut sorted = String::new();
-    let mut side_by_side: Vec<String> = Vec::new();
+    let mut group: Vec<String> = Vec::new();
     for line in text.split_inclusive('\n').chain([""]) {
         let of_server = line.strip_prefix("*** New timeout set for ").unwrap_or(line);
         if of_server.starts_with("127.0.0.") || line.starts_with("Migrating ") {
-            side_by_side.push(line.to_owned());
+            group.push(line.to_owned());
         } else if line == "\n"
-            && let Some(before) = side_by_side.last_mut()
+            && let Some(before) = group.last_mut()
         {
             before.push('\n');
         } else {
-            side_by_side.sort_unstable();
-            sorted.extend(side_by_side.drain(..));
+            group.sort_unstable();
+            sorted.extend(group.drain(..));
             sorted.push_str(line);
         }
     }

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::tcp_host::Ran;
+use super::tcp_host::CliOutput;
 use redis_cluster_sim::real::client::RespClient;
 use redis_cluster_sim::real::group::ProcessGroup;
 use redis_cluster_sim::real::ports;
@@ -17,7 +17,7 @@ use redis_cluster_sim::resp::{Reply, args};
 use rustix::process::Signal;
 
 /// The timeout for every wait in this module.
-const PATIENCE: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The directory that contains `redis-server` and `redis-cli`.
 #[derive(Debug, Clone)]
@@ -35,19 +35,19 @@ impl Binaries {
     }
 
     /// Runs the real `redis-cli`, writing one line of input after each prompt.
-    pub fn run_cli(&self, words: &[&str], input: &[&str]) -> Ran {
+    pub fn run_cli(&self, words: &[&str], input: &[&str]) -> CliOutput {
         self.run(words, |child, stdout| answer(child, stdout, input))
     }
 
     /// Runs the real `redis-cli` with all of its input piped in up front.
-    pub fn feed_cli(&self, words: &[&str], lines: &[&str]) -> Ran {
+    pub fn feed_cli(&self, words: &[&str], lines: &[&str]) -> CliOutput {
         self.run(words, |child, _| {
             let mut stdin = child.stdin.take().unwrap();
             stdin.write_all((lines.join("\n") + "\n").as_bytes()).expect("failed to write to redis-cli");
         })
     }
 
-    fn run(&self, words: &[&str], talk: impl FnOnce(&mut Child, &Collected)) -> Ran {
+    fn run(&self, words: &[&str], interact: impl FnOnce(&mut Child, &Collected)) -> CliOutput {
         let mut command = Command::new(self.0.join("redis-cli"));
         command.args(words).env("TERM", "dumb");
         let mut child = command
@@ -58,10 +58,10 @@ impl Binaries {
             .expect("failed to start redis-cli");
         let stdout = collect(child.stdout.take().unwrap());
         let stderr = collect(child.stderr.take().unwrap());
-        talk(&mut child, &stdout);
+        interact(&mut child, &stdout);
         drop(child.stdin.take());
         let exit = wait_for("redis-cli to exit", || child.try_wait().unwrap());
-        Ran { stdout: text(stdout), stderr: text(stderr), exit: exit.code().unwrap_or(-1) }
+        CliOutput { stdout: text(stdout), stderr: text(stderr), exit: exit.code().unwrap_or(-1) }
     }
 }
 
@@ -95,9 +95,9 @@ fn answer(child: &mut Child, stdout: &Collected, input: &[&str]) {
     for line in input {
         let asked = wait_for("a prompt", || {
             let printed = stdout.bytes.lock().unwrap();
-            let asks = printed.ends_with(b"? ") || printed.ends_with(b": ");
+            let is_prompt = printed.ends_with(b"? ") || printed.ends_with(b": ");
             let ended = child.try_wait().unwrap().is_some();
-            (ended || (asks && printed.len() > answered)).then_some(printed.len())
+            (ended || (is_prompt && printed.len() > answered)).then_some(printed.len())
         });
         answered = asked;
         if stdin.write_all(format!("{line}\n").as_bytes()).is_err() {
@@ -106,14 +106,14 @@ fn answer(child: &mut Child, stdout: &Collected, input: &[&str]) {
     }
 }
 
-/// Polls `look` until it returns `Some`, and panics on timeout.
-pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+/// Polls `poll` until it returns `Some`, and panics on timeout.
+pub fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = poll() {
             return found;
         }
-        assert!(start.elapsed() < PATIENCE, "timed out waiting for {what}");
+        assert!(start.elapsed() < TIMEOUT, "timed out waiting for {what}");
         thread::sleep(Duration::from_millis(5));
     }
 }
@@ -140,10 +140,10 @@ impl Servers {
     /// Starts another server with these settings and returns its index.
     pub fn add(&mut self, settings: &[&str]) -> usize {
         let port = ports::free(1).expect("a free port")[0];
-        let folder = self.group.folder().join(port.to_string());
+        let dir = self.group.directory().join(port.to_string());
         let settings = ["--save", ""].iter().chain(settings).map(|word| (*word).to_owned());
         let program = self.binaries.0.join("redis-server");
-        let server = Server::new(&program, folder, port, "", settings.collect());
+        let server = Server::new(&program, dir, port, "", settings.collect());
         self.servers.push(server.expect("failed to create the server's directory"));
         let number = self.servers.len() - 1;
         self.launch(number);
@@ -151,7 +151,7 @@ impl Servers {
     }
 
     /// Restarts a killed server with its existing files and any additional settings.
-    pub fn start_again(&mut self, number: usize, settings: &[&str]) {
+    pub fn restart(&mut self, number: usize, settings: &[&str]) {
         let settings = settings.iter().map(|word| (*word).to_owned());
         self.servers[number].settings_mut().extend(settings);
         self.launch(number);
@@ -194,7 +194,7 @@ impl Servers {
 
     /// Returns a scratch directory for the test.
     pub fn directory(&self) -> &Path {
-        self.group.folder()
+        self.group.directory()
     }
 
     /// Sends a space-separated command over a new connection.
@@ -205,7 +205,7 @@ impl Servers {
     }
 
     /// Sends a command that must succeed.
-    pub fn tell(&self, number: usize, command: &str) {
+    pub fn call_ok(&self, number: usize, command: &str) {
         let reply = self.call(number, command);
         assert_eq!(reply.error(), None, "{command}");
     }
@@ -227,7 +227,7 @@ impl Servers {
         for number in 0..self.count() {
             self.call(number, "CLUSTER RESET HARD");
             self.call(number, "FLUSHALL");
-            self.tell(number, "CLUSTER RESET HARD");
+            self.call_ok(number, "CLUSTER RESET HARD");
         }
         self.wait_until("the servers to reset", || {
             (0..self.count()).all(|number| self.cluster_info(number, "cluster_known_nodes") == "1")
@@ -244,10 +244,10 @@ impl Servers {
     }
 
     fn is_settled(&self, numbers: std::ops::Range<usize>) -> bool {
-        let mut pictures: Vec<Vec<String>> =
-            numbers.clone().map(|number| self.picture(number)).collect();
-        pictures.dedup();
-        pictures.len() == 1
+        let mut views: Vec<Vec<String>> =
+            numbers.clone().map(|number| self.topology(number)).collect();
+        views.dedup();
+        views.len() == 1
             && numbers.clone().all(|number| self.cluster_info(number, "cluster_state") == "ok")
     }
 
@@ -256,13 +256,13 @@ impl Servers {
     pub fn arrange(&self, layout: &[(std::ops::Range<u16>, usize)]) {
         for _ in 0..10 {
             for (slots, owner) in layout {
-                self.give(slots.clone(), *owner);
+                self.assign(slots.clone(), *owner);
             }
-            let mut calm = 0;
+            let mut stable_polls = 0;
             for _ in 0..100 {
                 let right = layout.iter().all(|(slots, owner)| self.owns(*owner, slots.start));
-                calm = if right && self.is_settled(0..3) { calm + 1 } else { 0 };
-                if calm == 10 {
+                stable_polls = if right && self.is_settled(0..3) { stable_polls + 1 } else { 0 };
+                if stable_polls == 10 {
                     return;
                 }
                 thread::sleep(Duration::from_millis(20));
@@ -271,8 +271,8 @@ impl Servers {
         panic!("the slots could not be arranged");
     }
 
-    fn give(&self, slots: std::ops::Range<u16>, owner: usize) {
-        self.tell(owner, "CLUSTER BUMPEPOCH");
+    fn assign(&self, slots: std::ops::Range<u16>, owner: usize) {
+        self.call_ok(owner, "CLUSTER BUMPEPOCH");
         let id = self.id(owner);
         let others = (0..3).filter(|&number| number != owner);
         for number in [owner].into_iter().chain(others) {
@@ -285,8 +285,8 @@ impl Servers {
 
     fn owns(&self, number: usize, slot: u16) -> bool {
         let id = self.id(number);
-        let picture = self.picture(number);
-        let own = picture.iter().find(|line| line.starts_with(&id)).expect("the server does not list itself");
+        let view = self.topology(number);
+        let own = view.iter().find(|line| line.starts_with(&id)).expect("the server does not list itself");
         own.split(' ').skip(3).any(|range| {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
             let bounds = (first.parse::<u16>(), last.parse::<u16>());
@@ -295,10 +295,10 @@ impl Servers {
     }
 
     /// Returns a server's view of the cluster: the ID, flags, master and slots of each node.
-    pub fn picture(&self, number: usize) -> Vec<String> {
+    pub fn topology(&self, number: usize) -> Vec<String> {
         let reply = self.call(number, "CLUSTER NODES");
         let lines = reply.text().unwrap_or_default().lines();
-        let mut picture: Vec<String> = lines
+        let mut view: Vec<String> = lines
             .map(|line| {
                 let columns: Vec<&str> = line.split(' ').collect();
                 let flags = columns[2].trim_start_matches("myself,");
@@ -307,7 +307,7 @@ impl Servers {
                 format!("{} {flags} {} {}", columns[0], columns[3], slots.join(" "))
             })
             .collect();
-        picture.sort_unstable();
-        picture
+        view.sort_unstable();
+        view
     }
 }

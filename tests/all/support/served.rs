@@ -34,8 +34,8 @@ pub fn launch(command: &mut Command) -> Served {
     let line = lines.find(|line| !line.starts_with("note: ")).unwrap();
     // Keep draining stderr, or the wrapped command could be killed by SIGPIPE.
     std::thread::spawn(move || lines.count());
-    let port = |behind: &str| -> u16 {
-        let rest = line.split_once(behind).unwrap_or_else(|| panic!("{line}")).1;
+    let port = |prefix: &str| -> u16 {
+        let rest = line.split_once(prefix).unwrap_or_else(|| panic!("{line}")).1;
         rest.split([' ', '\n']).next().unwrap().parse().unwrap()
     };
     let control_port = port("control at ");
@@ -49,7 +49,7 @@ pub fn launch(command: &mut Command) -> Served {
 
 impl Served {
     pub fn sim(&mut self, line: &str) -> Reply {
-        self.control.says(&["SIM", line])
+        self.control.call(&["SIM", line])
     }
 
     /// Starts a step on a new connection, and returns that connection once the step has run for a virtual second.
@@ -93,9 +93,9 @@ impl Client {
         Client { stream, replies: Replies::default() }
     }
 
-    pub fn says(&mut self, words: &[&str]) -> Reply {
+    pub fn call(&mut self, words: &[&str]) -> Reply {
         self.send(words);
-        self.hears()
+        self.receive()
     }
 
     /// Sends a command without waiting for its reply.
@@ -105,7 +105,7 @@ impl Client {
         self.stream.write_all(&bytes).unwrap();
     }
 
-    pub fn hears(&mut self) -> Reply {
+    pub fn receive(&mut self) -> Reply {
         let mut buffer = [0; 4096];
         loop {
             if let Some(reply) = self.replies.take().unwrap() {

@@ -15,7 +15,7 @@ use redis_cluster_sim::real::client::RespClient;
 
 /// The output and exit code of a redis-cli run, either ours or the real one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ran {
+pub struct CliOutput {
     pub stdout: String,
     pub stderr: String,
     pub exit: i32,
@@ -31,31 +31,31 @@ pub struct TcpHost {
     input: VecDeque<Vec<u8>>,
     /// The Unix time to seed the RNG with. `None` uses the current time.
     second: Option<u32>,
-    draws: Option<GlibcRand>,
+    rng: Option<GlibcRand>,
 }
 
 /// Runs our redis-cli against real servers with these lines of input.
-pub fn run_ours(words: &[&str], shell: &Shell, input: &[&str]) -> Ran {
+pub fn run_ours(words: &[&str], shell: &Shell, input: &[&str]) -> CliOutput {
     run_host(words, shell, input, TcpHost::default())
 }
 
 /// Runs our redis-cli with its RNG seeded as if it had started at Unix time `second`.
-pub fn run_ours_in_second(words: &[&str], input: &[&str], second: u32) -> Ran {
+pub fn run_ours_in_second(words: &[&str], input: &[&str], second: u32) -> CliOutput {
     let host = TcpHost { second: Some(second), ..TcpHost::default() };
     run_host(words, &Shell::default(), input, host)
 }
 
 /// Returns the current Unix time in seconds.
-pub fn present_second() -> u32 {
+pub fn unix_time() -> u32 {
     u32::try_from(TcpHost::default().now().secs()).unwrap()
 }
 
-fn run_host(words: &[&str], shell: &Shell, input: &[&str], mut host: TcpHost) -> Ran {
+fn run_host(words: &[&str], shell: &Shell, input: &[&str], mut host: TcpHost) -> CliOutput {
     let words: Vec<String> = words.iter().map(|&word| word.to_owned()).collect();
     host.input = input.iter().map(|line| format!("{line}\n").into_bytes()).collect();
     let ExitCode(exit) =
-        executor::run_at_once(run(&mut host, shell, &words)).expect("the command is not supported");
-    Ran {
+        executor::run_ready(run(&mut host, shell, &words)).expect("the command is not supported");
+    CliOutput {
         stdout: String::from_utf8_lossy(&host.stdout).into_owned(),
         stderr: String::from_utf8_lossy(&host.stderr).into_owned(),
         exit: exit.into(),
@@ -108,11 +108,11 @@ impl Host for TcpHost {
     }
 
     fn seed_draws(&mut self) {
-        self.draws = Some(GlibcRand::new(self.second.unwrap_or_else(present_second)));
+        self.rng = Some(GlibcRand::new(self.second.unwrap_or_else(unix_time)));
     }
 
     fn draw(&mut self, bound: u32) -> u32 {
-        self.draws.get_or_insert_with(|| GlibcRand::new(1)).next() % bound
+        self.rng.get_or_insert_with(|| GlibcRand::new(1)).next() % bound
     }
 
     fn write_file(&mut self, path: &str, contents: &[u8]) -> Result<(), String> {

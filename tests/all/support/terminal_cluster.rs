@@ -18,7 +18,7 @@ use super::toy_cluster::{ToyCluster, ToyNode, Typed};
 const SEEDS: u64 = 4_000;
 
 /// The virtual time limit for one redis-cli run.
-const PATIENCE: Span = Span::secs(600);
+const TIMEOUT: Span = Span::secs(600);
 
 /// A simulated cluster and a terminal for running redis-cli against it.
 pub struct TerminalCluster {
@@ -28,12 +28,12 @@ pub struct TerminalCluster {
 }
 
 impl TerminalCluster {
-    /// Builds a simulated cluster in the same state as `toy`. `luck` seeds the RNG of redis-cli.
-    pub fn like(toy: &ToyCluster, seed: u64, luck: u64) -> TerminalCluster {
+    /// Builds a simulated cluster in the same state as `toy`. `cli_seed` seeds the RNG of redis-cli.
+    pub fn from_toy(toy: &ToyCluster, seed: u64, cli_seed: u64) -> TerminalCluster {
         let healthy = healed(toy);
-        let by_hand = healthy.is_some();
+        let needs_damage = healthy.is_some();
         let start = healthy.as_ref().unwrap_or(toy);
-        let mut cluster = TerminalCluster::new(start, seed, luck);
+        let mut cluster = TerminalCluster::new(start, seed, cli_seed);
         for number in 0..toy.nodes.len() {
             let started = cluster.world.start(NodeNo(number as u32));
             // Starting fails harmlessly if the recording passes the same address more than once.
@@ -42,8 +42,8 @@ impl TerminalCluster {
         cluster.run(Span::secs(6));
         cluster.fill(start, toy);
         cluster.run(Span::secs(1));
-        if by_hand {
-            cluster.wound(toy);
+        if needs_damage {
+            cluster.damage(toy);
         }
         for (number, node) in toy.nodes.iter().enumerate() {
             if !node.alive {
@@ -56,7 +56,7 @@ impl TerminalCluster {
         cluster
     }
 
-    fn new(toy: &ToyCluster, seed: u64, luck: u64) -> TerminalCluster {
+    fn new(toy: &ToyCluster, seed: u64, cli_seed: u64) -> TerminalCluster {
         let addresses: Vec<(IpAddr, u16)> =
             toy.nodes.iter().map(|node| split(&node.address)).collect();
         let setups = toy.nodes.iter().zip(&addresses).map(|(node, &(ip, port))| {
@@ -68,13 +68,13 @@ impl TerminalCluster {
             };
             let mut setup = NodeSetup::new(ip, config);
             setup.id = Some(node.id.parse().expect("an id"));
-            if !node.knows.is_empty() || !node.slots.is_empty() {
+            if !node.peers.is_empty() || !node.slots.is_empty() {
                 setup.disk.nodes_conf = Some(nodes_conf(toy, node).into());
             }
             setup
         });
         let world = World::new(Setup::new(Seed(seed), setups.collect()));
-        TerminalCluster { world, tools: Tools::new(Seed(luck)), addresses }
+        TerminalCluster { world, tools: Tools::new(Seed(cli_seed)), addresses }
     }
 
     pub fn run(&mut self, span: Span) {
@@ -113,55 +113,55 @@ impl TerminalCluster {
         replies
     }
 
-    /// Loads the keys of `toy` into the nodes, even into slots that they do not own. `now`
+    /// Loads the keys of `toy` into the nodes, even into slots that they do not own. `current`
     /// describes the current slot assignment.
-    fn fill(&mut self, now: &ToyCluster, toy: &ToyCluster) {
+    fn fill(&mut self, current: &ToyCluster, toy: &ToyCluster) {
         for (number, node) in toy.nodes.iter().enumerate() {
             // A replica gets its keys from its master.
             if !node.alive || node.master.is_some() {
                 continue;
             }
-            let mine = &now.nodes[number];
+            let state = &current.nodes[number];
             let other = &toy.nodes[(number + 1) % toy.nodes.len()].id;
             for slot in node.keys.slots() {
-                let is_mine = mine.slots.contains(Slot::new(slot).unwrap());
-                let foreign = !is_mine && !mine.open.contains_key(&slot);
+                let is_owned = state.slots.contains(Slot::new(slot).unwrap());
+                let foreign = !is_owned && !state.open.contains_key(&slot);
                 if foreign {
-                    self.must(number, &[set_slot(slot, &["IMPORTING", other])]);
+                    self.call_ok(number, &[set_slot(slot, &["IMPORTING", other])]);
                 }
                 let pairs = node.keys.pairs().filter(|(key, _)| Slot::of_key(key).number() == slot);
                 for (key, value) in pairs {
                     let set = vec![b"SET".to_vec(), key.clone(), value.clone()];
-                    self.must(number, &[args(["ASKING"]), set]);
+                    self.call_ok(number, &[args(["ASKING"]), set]);
                 }
                 if foreign {
-                    self.must(number, &[set_slot(slot, &["STABLE"])]);
+                    self.call_ok(number, &[set_slot(slot, &["STABLE"])]);
                 }
             }
         }
     }
 
     /// Unassigns and opens slots to match `toy`.
-    fn wound(&mut self, toy: &ToyCluster) {
+    fn damage(&mut self, toy: &ToyCluster) {
         let covered: SlotSet = toy.nodes.iter().flat_map(|node| node.slots.iter()).collect();
         for slot in Slot::all().filter(|&slot| !covered.contains(slot)) {
-            let rumoured = toy.nodes.iter().position(|node| node.rumoured.contains(slot));
+            let rumoured = toy.nodes.iter().position(|node| node.stale_slots.contains(slot));
             let delete = args(["CLUSTER", "DELSLOTS", &slot.to_string()]);
             for number in 0..toy.nodes.len() {
                 if rumoured.is_none_or(|owner| owner == number) {
-                    self.must(number, std::slice::from_ref(&delete));
+                    self.call_ok(number, std::slice::from_ref(&delete));
                 }
             }
         }
         for (number, node) in toy.nodes.iter().enumerate() {
             for (slot, (arrow, other)) in &node.open {
                 let state = if *arrow == "->-" { "MIGRATING" } else { "IMPORTING" };
-                self.must(number, &[set_slot(*slot, &[state, other])]);
+                self.call_ok(number, &[set_slot(*slot, &[state, other])]);
             }
         }
     }
 
-    fn must(&mut self, number: usize, commands: &[Args]) {
+    fn call_ok(&mut self, number: usize, commands: &[Args]) {
         for reply in self.call(number, commands) {
             assert_eq!(reply.error(), None, "{commands:?}");
         }
@@ -178,7 +178,7 @@ impl TerminalCluster {
             Invocation { words: words.to_vec(), shell: shell.clone(), typed, dies_after: None };
         let tool = self.tools.start(&mut self.world, invocation);
         self.tools.end_input(&mut self.world, tool);
-        let limit = self.world.now() + PATIENCE;
+        let limit = self.world.now() + TIMEOUT;
         let status = self.tools.run_tool(&mut self.world, tool, limit).unwrap();
         let text = self.tools.printed(tool, |printed| {
             printed.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()
@@ -201,25 +201,25 @@ pub fn seed_for_order(toy: &ToyCluster) -> u64 {
     let first = toy.order.first();
     let reference = first.and_then(|first| toy.nodes.iter().position(|n| n.address == *first));
     let reference = reference.unwrap_or(0);
-    let mut acquainted = ToyCluster::new(toy.nodes.clone());
-    for node in &mut acquainted.nodes {
+    let mut minimal = ToyCluster::new(toy.nodes.clone());
+    for node in &mut minimal.nodes {
         // Only the entry node's peers affect the order, so drop everything else to speed up the
         // search.
         node.slots = SlotSet::default();
-        node.rumoured = SlotSet::default();
-        node.knows.clear();
+        node.stale_slots = SlotSet::default();
+        node.peers.clear();
     }
     let known: Vec<String> = if toy.order.is_empty() {
-        toy.nodes[reference].knows.clone()
+        toy.nodes[reference].peers.clone()
     } else {
         toy.order.iter().filter(|place| **place != toy.nodes[reference].address).cloned().collect()
     };
     if known.is_empty() {
         return 1;
     }
-    acquainted.nodes[reference].knows.clone_from(&known);
-    let fits = |seed: &u64| {
-        let mut cluster = TerminalCluster::new(&acquainted, *seed, 1);
+    minimal.nodes[reference].peers.clone_from(&known);
+    let has_order = |seed: &u64| {
+        let mut cluster = TerminalCluster::new(&minimal, *seed, 1);
         cluster.world.start(NodeNo(reference as u32)).unwrap();
         cluster.run(Span::millis(20));
         let mut order = cluster.order(reference);
@@ -227,7 +227,7 @@ pub fn seed_for_order(toy: &ToyCluster) -> u64 {
         order == known
     };
     let tries = if known.len() <= 5 { SEEDS } else { 1 };
-    (1..=tries).find(fits).unwrap_or(1)
+    (1..=tries).find(has_order).unwrap_or(1)
 }
 
 /// Returns a copy of `toy` with every slot assigned and stable, if the nodes have to start that way
@@ -238,7 +238,7 @@ fn healed(toy: &ToyCluster) -> Option<ToyCluster> {
     let opened = |slot: u16| toy.nodes.iter().any(|node| node.open.contains_key(&slot));
     let needed = has_keys && covered.len() < SLOTS
         || toy.nodes.iter().any(|node| node.keys.slots().any(opened))
-        || toy.nodes.iter().any(|node| !node.rumoured.is_empty());
+        || toy.nodes.iter().any(|node| !node.stale_slots.is_empty());
     if !needed || toy.nodes.iter().any(|node| !node.alive) {
         return None;
     }
@@ -248,7 +248,7 @@ fn healed(toy: &ToyCluster) -> Option<ToyCluster> {
         node.open.clear();
     }
     for slot in Slot::all().filter(|&slot| !covered.contains(slot)) {
-        let rumoured = toy.nodes.iter().position(|node| node.rumoured.contains(slot));
+        let rumoured = toy.nodes.iter().position(|node| node.stale_slots.contains(slot));
         let holds = |node: &ToyNode| node.keys.slots().any(|held| held == slot.number());
         let owner = rumoured.or_else(|| toy.nodes.iter().position(holds)).unwrap_or(0);
         healthy.nodes[owner].slots.insert(slot);
@@ -269,24 +269,24 @@ fn nodes_conf(toy: &ToyCluster, me: &ToyNode) -> String {
     };
     let mut text = String::new();
     for node in &toy.nodes {
-        let mine = node.id == me.id;
-        if !mine && !me.knows.contains(&node.address) {
+        let is_myself = node.id == me.id;
+        if !is_myself && !me.peers.contains(&node.address) {
             continue;
         }
         let (ip, port) = split(&node.address);
         let master = node.master.as_deref().unwrap_or("-");
         let role = if node.master.is_some() { "slave" } else { "master" };
-        let myself = if mine { "myself," } else { "" };
+        let myself = if is_myself { "myself," } else { "" };
         text += &format!(
             "{} {ip}:{port}@{} {myself}{role} {master} 0 0 {} connected",
             node.id,
             port + 10_000,
             epoch(node)
         );
-        for (first, last) in node.believed_slots(mine).runs() {
+        for (first, last) in node.slots_in_view(is_myself).runs() {
             text += &if first == last { format!(" {first}") } else { format!(" {first}-{last}") };
         }
-        for (slot, (arrow, other)) in node.open.iter().filter(|_| mine) {
+        for (slot, (arrow, other)) in node.open.iter().filter(|_| is_myself) {
             text += &format!(" [{slot}{arrow}{other}]");
         }
         text.push('\n');

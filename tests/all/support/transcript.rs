@@ -165,7 +165,7 @@ impl Transcript {
                 let slot = slot.parse().unwrap();
                 let me = toy.nodes.iter().position(|node| node.address == address).unwrap();
                 let opposite = |node: &&ToyNode| {
-                    node.open.get(&slot).is_some_and(|(theirs, _)| *theirs != arrow)
+                    node.open.get(&slot).is_some_and(|(direction, _)| *direction != arrow)
                 };
                 let owner = |node: &&ToyNode| node.slots.contains(Slot::new(slot).unwrap());
                 let others = || toy.nodes.iter().filter(|node| node.address != address);
@@ -174,11 +174,11 @@ impl Transcript {
                 toy.nodes[me].open.insert(slot, (arrow, other.clone()));
                 // The peer may have been paired with a third node earlier, so point it back at this
                 // one.
-                let mine = toy.nodes[me].id.clone();
+                let own_id = toy.nodes[me].id.clone();
                 if let Some(node) = toy.nodes.iter_mut().find(|node| node.id == other)
                     && let Some((_, towards)) = node.open.get_mut(&slot)
                 {
-                    *towards = mine;
+                    *towards = own_id;
                 }
             }
         }
@@ -186,7 +186,7 @@ impl Transcript {
 
     /// Builds the empty servers for a recording of `create`. The final check gives the node order,
     /// and the number of progress dots gives the time that the join takes.
-    pub fn strangers(&self) -> ToyCluster {
+    pub fn empty_nodes(&self) -> ToyCluster {
         let mut listed: Vec<Vec<ToyNode>> = vec![Vec::new()];
         for line in strip_colours(&self.output) {
             if line.starts_with("M: ") || line.starts_with("S: ") {
@@ -249,10 +249,10 @@ fn typed_lines(output: &str) -> VecDeque<Vec<u8>> {
         if let Some(question) = QUESTIONS.iter().find(|question| line.starts_with(**question)) {
             return Some(line[question.len()..].to_owned());
         }
-        let (asked, answer) = line.split_once(": ").or_else(|| line.split_once("> "))?;
-        let is_prompt = asked.starts_with("127.0.0.1:") && !asked.contains(' ');
-        let asks = asked.starts_with("Source node #") || is_prompt;
-        asks.then(|| answer.to_owned())
+        let (prompt, answer) = line.split_once(": ").or_else(|| line.split_once("> "))?;
+        let is_prompt = prompt.starts_with("127.0.0.1:") && !prompt.contains(' ');
+        let takes_input = prompt.starts_with("Source node #") || is_prompt;
+        takes_input.then(|| answer.to_owned())
     };
     output.lines().filter_map(answer).map(|line| (line + "\n").into_bytes()).collect()
 }

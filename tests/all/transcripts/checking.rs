@@ -55,7 +55,7 @@ fn nodes_that_do_not_agree_3_6() {
         ("check-problems-color-xterm", 21726, 16_383),
         ("check-problems-color-xterm-tty", 21726, 16_383),
     ] {
-        same_output(name, name, |toy| toy.at(owner).rumoured.insert(Slot::new(slot).unwrap()));
+        same_output(name, name, |toy| toy.at(owner).stale_slots.insert(Slot::new(slot).unwrap()));
     }
 }
 
@@ -65,18 +65,18 @@ fn slots_with_several_owners_4() {
 }
 
 #[test]
-fn nodes_that_are_locked_or_alone_3_1() {
-    let locked = |toy: &mut ToyCluster| {
+fn auth_and_standalone_errors_3_1() {
+    let with_password = |toy: &mut ToyCluster| {
         for node in &mut toy.nodes {
             node.password = Some("secret".to_owned());
         }
     };
     for name in ["check-err-noauth", "check-err-wrong-auth"] {
-        same_output(name, "check-with-auth-env", locked);
+        same_output(name, "check-with-auth-env", with_password);
     }
-    same_output("check-with-auth-env", "check-with-auth-env", locked);
+    same_output("check-with-auth-env", "check-with-auth-env", with_password);
     same_output("check-err-not-cluster-node", "check-3-masters-ok", |toy| {
-        toy.add_stranger(21704);
+        toy.add_lone_node(21704);
         toy.at(21704).in_cluster_mode = false;
     });
 }

@@ -20,14 +20,14 @@ fn layout(slots: [&str; 3]) -> ToyCluster {
     }
     toy.at(21714).master = Some(toy.id(21713));
     toy.introduce_all();
-    toy.add_stranger(21715);
+    toy.add_lone_node(21715);
     toy
 }
 
 const EVEN: [&str; 3] = ["0-5460", "5461-10922", "10923-16383"];
 
 fn start(toy: &ToyCluster) -> TerminalCluster {
-    TerminalCluster::like(toy, 1, 1)
+    TerminalCluster::from_toy(toy, 1, 1)
 }
 
 fn set(cluster: &mut TerminalCluster, number: usize, key: &str, value: &str) {
@@ -35,7 +35,7 @@ fn set(cluster: &mut TerminalCluster, number: usize, key: &str, value: &str) {
     assert!(replies.iter().all(|reply| reply.error().is_none()), "{replies:?}");
 }
 
-fn same(cluster: &mut TerminalCluster, names: &[&str]) {
+fn assert_replays(cluster: &mut TerminalCluster, names: &[&str]) {
     for name in names {
         let transcript = Transcript::read(name);
         let (text, exit) =
@@ -46,7 +46,7 @@ fn same(cluster: &mut TerminalCluster, names: &[&str]) {
 }
 
 /// Sets the keys `foo` and `bar` on the masters that own them.
-fn know(cluster: &mut TerminalCluster, value_of_foo: &str, value_of_bar: &str) {
+fn set_foo_and_bar(cluster: &mut TerminalCluster, value_of_foo: &str, value_of_bar: &str) {
     set(cluster, 2, "foo", value_of_foo);
     set(cluster, 0, "bar", value_of_bar);
 }
@@ -54,10 +54,10 @@ fn know(cluster: &mut TerminalCluster, value_of_foo: &str, value_of_bar: &str) {
 #[test]
 fn redirections_18_3() {
     let mut cluster = start(&layout(EVEN));
-    same(&mut cluster, &["cli-c-interactive-set-get"]);
-    same(&mut cluster, &["cli-c-set-noninteractive"]);
-    know(&mut cluster, "bar", "1");
-    same(
+    assert_replays(&mut cluster, &["cli-c-interactive-set-get"]);
+    assert_replays(&mut cluster, &["cli-c-set-noninteractive"]);
+    set_foo_and_bar(&mut cluster, "bar", "1");
+    assert_replays(
         &mut cluster,
         &[
             "cli-c-get-noninteractive",
@@ -83,9 +83,9 @@ fn redirections_18_3() {
 #[test]
 fn replicas_serve_reads_on_demand_18_7() {
     let mut cluster = start(&layout(EVEN));
-    know(&mut cluster, "bar", "1");
+    set_foo_and_bar(&mut cluster, "bar", "1");
     cluster.run(Span::secs(1));
-    same(&mut cluster, &["cli-replica-readonly", "cli-c-replica-readonly-redirected"]);
+    assert_replays(&mut cluster, &["cli-replica-readonly", "cli-c-replica-readonly-redirected"]);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn ask_is_not_followed_18_3() {
         toy.at(port).keys.insert(key.into(), b"v".to_vec());
     }
     let mut cluster = start(&toy);
-    same(
+    assert_replays(
         &mut cluster,
         &[
             "cli-c-ask-noninteractive-not-followed",
@@ -117,7 +117,7 @@ fn clusters_that_are_down_18_7() {
     cluster.world.kill(NodeNo(4)).unwrap();
     cluster.world.start(NodeNo(4)).unwrap();
     cluster.run(Span::secs(1));
-    same(
+    assert_replays(
         &mut cluster,
         &[
             "cli-c-clusterdown-fresh-node",
@@ -126,7 +126,7 @@ fn clusters_that_are_down_18_7() {
         ],
     );
     let uncovered = ["1-5460", "5461-10922", "10923-16383"];
-    same(
+    assert_replays(
         &mut start(&layout(uncovered)),
         &[
             "cli-clusterdown-uncovered-slot-itself",
@@ -136,7 +136,7 @@ fn clusters_that_are_down_18_7() {
     );
     let mut partial = layout(uncovered);
     partial.full_coverage = false;
-    same(
+    assert_replays(
         &mut start(&partial),
         &["cli-partial-coverage-get-covered", "cli-partial-coverage-get-uncovered"],
     );
@@ -145,7 +145,7 @@ fn clusters_that_are_down_18_7() {
         let allow = args(["CONFIG", "SET", "cluster-allow-reads-when-down", "yes"]);
         assert_eq!(reading.call(number, &[allow])[0].error(), None);
     }
-    same(
+    assert_replays(
         &mut reading,
         &[
             "cli-clusterdown-allow-reads-get",
@@ -161,7 +161,7 @@ fn nodes_that_are_gone_18_5() {
     toy.remove(21714);
     toy.at(21713).alive = false;
     let mut cluster = start(&toy);
-    same(
+    assert_replays(
         &mut cluster,
         &[
             "cli-clusterdown-master-failed",
@@ -175,11 +175,11 @@ fn nodes_that_are_gone_18_5() {
     toy.at(21713).alive = true;
     let mut cluster = start(&toy);
     cluster.world.kill(NodeNo(2)).unwrap();
-    same(&mut cluster, &["cli-c-redirect-to-dead-node", "cli-c-interactive-redirect-to-dead-node"]);
+    assert_replays(&mut cluster, &["cli-c-redirect-to-dead-node", "cli-c-interactive-redirect-to-dead-node"]);
 }
 
 /// Replays an interactive session during which the server is killed and, optionally, restarted.
-fn dialogue_with_a_death(name: &str, restarts: bool) {
+fn replay_with_kill(name: &str, restarts: bool) {
     let transcript = Transcript::read(name);
     let mut cluster = start(&layout(EVEN));
     let words = transcript.words.clone();
@@ -207,14 +207,14 @@ fn dialogue_with_a_death(name: &str, restarts: bool) {
 
 #[test]
 fn a_lost_connection_is_noticed_at_the_next_command_18_5() {
-    dialogue_with_a_death("cli-interactive-server-gone", false);
-    dialogue_with_a_death("cli-interactive-server-restarted", true);
+    replay_with_kill("cli-interactive-server-gone", false);
+    replay_with_kill("cli-interactive-server-restarted", true);
 }
 
 /// The server is killed while the client is blocked. The layout assigns the key to that server to
 /// avoid a redirection.
 #[test]
-fn a_connection_that_is_lost_amid_a_command_ends_the_tool_18_5() {
+fn connection_lost_during_a_command_exits_18_5() {
     let name = "cli-one-shot-connection-lost";
     let transcript = Transcript::read(name);
     let with_key = ["0-5460,16287", "5461-10922", "10923-16286,16288-16383"];
@@ -244,7 +244,7 @@ fn repeated_commands_18_3() {
     toy.at(21726).slots = ranges("0-5460");
     toy.introduce_all();
     let mut cluster = start(&toy);
-    same(
+    assert_replays(
         &mut cluster,
         &[
             "cli-c-interactive-repeat-prefix",

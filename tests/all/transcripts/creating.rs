@@ -41,7 +41,7 @@ fn clusters_are_created_5() {
 }
 
 #[test]
-fn nodes_that_are_not_fit_for_a_cluster_5_1() {
+fn unsuitable_nodes_are_rejected_5_1() {
     same_creation("create-err-noauth", |toy| {
         toy.at(21781).password = Some("secret".to_owned());
     });
@@ -69,7 +69,7 @@ fn replicas_are_shuffled_5_5() {
     ] {
         same_creation(name, |toy| {
             toy.second = second;
-            toy.draws_matter = true;
+            toy.depends_on_rng = true;
         });
     }
 }

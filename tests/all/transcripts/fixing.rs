@@ -41,9 +41,9 @@ fn a_fix_after_a_failed_fix_12_3() {
 }
 
 /// Sets the clock so that redis-cli's first random choice among three masters is `master`.
-fn drawing(toy: &mut ToyCluster, master: u32) {
-    toy.draws_matter = true;
-    toy.second = (0..).find(|&second| toy.would_draw(second, 3) == master).unwrap();
+fn seed_to_pick(toy: &mut ToyCluster, master: u32) {
+    toy.depends_on_rng = true;
+    toy.second = (0..).find(|&second| toy.first_random(second, 3) == master).unwrap();
 }
 
 #[test]
@@ -55,9 +55,9 @@ fn uncovered_slots_12_3() {
         "fix-uncovered-cluster-yes-still-prompts",
     ]);
     let name = "fix-uncovered-no-keys";
-    same_output(name, name, |toy| drawing(toy, 0));
+    same_output(name, name, |toy| seed_to_pick(toy, 0));
     let name = "fix-uncovered-interactive-tty";
-    same_output(name, name, |toy| drawing(toy, 1));
+    same_output(name, name, |toy| seed_to_pick(toy, 1));
     let name = "fix-uncovered-keys-in-one-node";
     same_output(name, name, |toy| toy.fill(21711, 600, 3));
     let name = "fix-uncovered-decline-first-accept-second";
@@ -68,7 +68,7 @@ fn uncovered_slots_12_3() {
 fn uncovered_slots_of_all_kinds_12_3() {
     let name = "fix-uncovered-all-three-kinds";
     same_output(name, name, |toy| {
-        drawing(toy, 0);
+        seed_to_pick(toy, 0);
         toy.full_coverage = false;
         toy.fill(21711, 600, 3);
         toy.fill(21711, 601, 1);
@@ -76,11 +76,11 @@ fn uncovered_slots_of_all_kinds_12_3() {
     });
     let name = "fix-uncovered-multiple-err-clusterdown";
     same_output(name, name, |toy| {
-        drawing(toy, 0);
+        seed_to_pick(toy, 0);
         toy.fill(21711, 600, 2);
         toy.fill(21712, 600, 1);
         // The node has not seen the new slot assignment yet, so it still replies with CLUSTERDOWN.
-        toy.scripts_are_natural = true;
+        toy.scripts_are_realistic = true;
         let error = Reply::Error("CLUSTERDOWN The cluster is down".into());
         toy.at(21712).scripted.push(("MIGRATE".into(), 0, error));
     });
@@ -91,7 +91,7 @@ fn uncovered_slots_of_all_kinds_12_3() {
 fn many_uncovered_slots_appendix_b() {
     let name = "fix-with-unreachable-masters-forced";
     same_output(name, name, |toy| {
-        toy.second = (0..).find(|&second| toy.would_draw(second, 2) == 0).unwrap();
+        toy.second = (0..).find(|&second| toy.first_random(second, 2) == 0).unwrap();
     });
 }
 
@@ -101,8 +101,8 @@ fn nodes_that_do_not_agree_12_1() {
         [("fix-nodes-disagree", 21712, 700, 2), ("fix-problems-color-xterm", 21726, 16_383, 1)]
     {
         same_output(name, name, |toy| {
-            toy.at(owner).rumoured.insert(Slot::new(slot).unwrap());
-            drawing(toy, master);
+            toy.at(owner).stale_slots.insert(Slot::new(slot).unwrap());
+            seed_to_pick(toy, master);
         });
     }
 }
@@ -114,7 +114,7 @@ fn disputed_slots_12_4() {
     same_output(name, name, |toy| {
         toy.fill(21711, 800, 2);
         toy.fill(21712, 800, 1);
-        toy.scripts_are_natural = true;
+        toy.scripts_are_realistic = true;
         let error = Reply::Error("MOVED 800 127.0.0.1:21711".into());
         toy.at(21712).scripted.push(("MIGRATE".into(), 0, error));
     });

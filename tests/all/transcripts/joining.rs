@@ -13,7 +13,7 @@ fn nodes_are_added_6() {
         ("addnode-master-id-without-slave-flag", 21767),
         ("addnode-err-master-id-is-a-replica", 21768),
     ] {
-        same_output(name, name, |toy| toy.add_stranger(port));
+        same_output(name, name, |toy| toy.add_lone_node(port));
     }
 }
 
@@ -30,7 +30,7 @@ fn nodes_that_cannot_be_added_6() {
     ]);
     let name = "addnode-err-not-cluster-node";
     same_output(name, name, |toy| {
-        toy.add_stranger(21769);
+        toy.add_lone_node(21769);
         toy.at(21769).in_cluster_mode = false;
     });
 }
@@ -53,7 +53,7 @@ fn nodes_are_removed_7() {
     same_output("delnode-err-node-down", "check-master-down-failed", |_| {});
     same_output("delnode-err-forget-unknown-node", MANY, |toy| {
         // The removed node was re-added while this peer still had it blacklisted.
-        toy.at(21765).knows.retain(|known| known != "127.0.0.1:21764");
+        toy.at(21765).peers.retain(|known| known != "127.0.0.1:21764");
         toy.order =
             [65, 61, 63, 67, 66, 68, 62].map(|port| format!("127.0.0.1:217{port}")).to_vec();
     });
@@ -61,7 +61,7 @@ fn nodes_are_removed_7() {
 
 /// Adds a master without slots on port 21774 and makes the node on port 21775 its replica.
 fn with_empty_master(toy: &mut ToyCluster) {
-    toy.add_stranger(21774);
+    toy.add_lone_node(21774);
     toy.at(21774).id = "3722e54263f366b1c9701a5eb5f35856a7854e60".to_owned();
     let id = toy.id(21774);
     toy.at(21775).master = Some(id);
@@ -69,7 +69,7 @@ fn with_empty_master(toy: &mut ToyCluster) {
 }
 
 #[test]
-fn a_replica_of_a_removed_master_gets_another_one_7() {
+fn replica_of_a_removed_master_is_reassigned_7() {
     same_output("delnode-empty-master-with-replica", "backup-ok", with_empty_master);
     // redis-cli picks the first master with the fewest replicas, even if that is the one being
     // removed.

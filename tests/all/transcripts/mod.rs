@@ -19,7 +19,7 @@ use redis_cluster_sim::admin::{ExitCode, executor, run};
 /// Runs the recorded command against the mock cluster and returns the exit code.
 fn replay(name: &str, transcript: &Transcript, toy: &mut ToyCluster) -> u8 {
     toy.typed = transcript.typed.clone();
-    let outcome = executor::run_at_once(run(toy, &transcript.shell, &transcript.words));
+    let outcome = executor::run_ready(run(toy, &transcript.shell, &transcript.words));
     let ExitCode(exit) = outcome.unwrap_or_else(|stuck| panic!("{name}: {stuck}"));
     exit
 }
@@ -53,7 +53,7 @@ fn as_described(names: &[&str]) {
 /// Replays a recording of `create` against empty servers.
 fn same_creation(name: &str, prepare: impl FnOnce(&mut ToyCluster)) {
     let transcript = Transcript::read(name);
-    let mut toy = transcript.strangers();
+    let mut toy = transcript.empty_nodes();
     prepare(&mut toy);
     on_virtual_nodes::compare(name, &transcript, &toy);
     compare(name, &transcript, &mut toy);
@@ -72,8 +72,8 @@ fn compare_texts(name: &str, printed: &str, transcript: &Transcript) {
         printed.push('\n');
     }
     let lines = || printed.lines().zip(transcript.output.lines());
-    if let Some((ours, theirs)) = lines().find(|(ours, theirs)| ours != theirs) {
-        panic!("{name}: expected\n{theirs}\nbut got\n{ours}\nin\n{printed}");
+    if let Some((ours, recorded)) = lines().find(|(ours, recorded)| ours != recorded) {
+        panic!("{name}: expected\n{recorded}\nbut got\n{ours}\nin\n{printed}");
     }
     assert_eq!(printed, transcript.output, "{name}");
 }

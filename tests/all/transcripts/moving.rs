@@ -1,6 +1,6 @@
 //! Recordings of `--cluster reshard` and `--cluster rebalance`.
 
-use redis_cluster_sim::admin::{Stuck, executor, run};
+use redis_cluster_sim::admin::{CliRunError, executor, run};
 use redis_cluster_sim::resp::Reply;
 use redis_cluster_sim::slot::Slot;
 
@@ -29,7 +29,7 @@ fn plans_and_moves_9() {
 }
 
 #[test]
-fn dialogues_9() {
+fn interactive_prompts_9() {
     as_described(&[
         "reshard-interactive-all-yes",
         "reshard-interactive-two-sources-done-yes",
@@ -44,22 +44,22 @@ fn dialogues_9() {
 
 /// Six digits fill the input buffer, so redis-cli strips the last digit instead of the newline.
 #[test]
-fn a_count_of_six_digits_loses_its_last_2_9() {
+fn six_digit_slot_count_is_truncated_2_9() {
     as_described(&["reshard-interactive-six-digit-slot-count-truncated"]);
 }
 
 /// If all answers arrive in a single read, the first prompt consumes them, and the real redis-cli
 /// then repeats the next prompt forever.
 #[test]
-fn answers_that_come_at_once_are_lost_2_9() {
+fn piped_answers_are_lost_2_9() {
     let transcript = Transcript::read("reshard-proceed-no");
     let mut toy = ToyCluster::new(transcript.nodes());
     toy.introduce_all();
     toy.typed = Typed::Pipe(b"2\nd8012c25d37199bd64128028892c4c2a70f79ac2\nall\nyes\n".to_vec());
     let words: Vec<String> = transcript.words[..3].to_vec();
-    let outcome = executor::run_at_once(run(&mut toy, &transcript.shell, &words));
+    let outcome = executor::run_ready(run(&mut toy, &transcript.shell, &words));
     let question = "What is the receiving node ID?".to_owned();
-    assert_eq!(outcome, Err(Stuck::AsksForEver(question)));
+    assert_eq!(outcome, Err(CliRunError::AsksForEver(question)));
 }
 
 #[test]
@@ -78,13 +78,13 @@ fn refusals_9() {
     same_output(
         "reshard-err-back-to-back-replicas-lag",
         "reshard-err-back-to-back-replicas-lag",
-        |toy| toy.at(21723).rumoured.insert(Slot::new(0).unwrap()),
+        |toy| toy.at(21723).stale_slots.insert(Slot::new(0).unwrap()),
     );
 }
 
-/// Creates the same keys in slot 0 on the first two servers, with the values `here` and `there`.
-fn collide(toy: &mut ToyCluster, here: &str, there: &str, keys: &[&str]) {
-    for (port, value) in [(21711, here), (21712, there)] {
+/// Creates the same keys in slot 0 on the first two servers, with the values `source_value` and `target_value`.
+fn collide(toy: &mut ToyCluster, source_value: &str, target_value: &str, keys: &[&str]) {
+    for (port, value) in [(21711, source_value), (21712, target_value)] {
         for key in keys {
             let name = format!("{{{}}}:{key}", tag_of(0)).into_bytes();
             toy.at(port).keys.insert(name, value.as_bytes().to_vec());

@@ -8,14 +8,14 @@ use crate::support::toy_cluster::ToyCluster;
 use crate::support::transcript::Transcript;
 
 /// The number of redis-cli seeds to try if the output depends on its RNG.
-const LUCK: u64 = 12;
+const CLI_SEEDS: u64 = 12;
 
 /// The largest cluster for which searching for a seed with the recorded node order is feasible.
-const FEW: usize = 6;
+const MAX_ORDERED_NODES: usize = 6;
 
 const NO_PASSWORDS: &str = "simulated nodes do not support passwords";
 const CLUSTER_MODE: &str = "simulated nodes always run in cluster mode";
-const BY_CHANCE: &str = "the random choices depend on the current time";
+const TIME_DEPENDENT: &str = "the random choices depend on the current time";
 
 /// Recordings that cannot be reproduced on simulated nodes, with the reason for each.
 const NOT_VIRTUAL: &[(&str, &str)] = &[
@@ -46,8 +46,8 @@ const NOT_VIRTUAL: &[(&str, &str)] = &[
         "delnode-err-forget-unknown-node",
         "the blacklist cannot be set through nodes.conf",
     ),
-    ("fix-with-unreachable-masters-forced", BY_CHANCE),
-    ("create-7-nodes-replicas-1-extra", BY_CHANCE),
+    ("fix-with-unreachable-masters-forced", TIME_DEPENDENT),
+    ("create-7-nodes-replicas-1-extra", TIME_DEPENDENT),
     (
         "check-master-with-replica-just-died",
         "the dead master is marked as FAIL before redis-cli connects",
@@ -70,18 +70,18 @@ const LONG: [&str; 5] = [
 
 /// Runs the recorded command against simulated nodes and compares the output.
 pub(crate) fn compare(name: &str, transcript: &Transcript, toy: &ToyCluster) {
-    let told = toy.nodes.iter().any(|node| !node.scripted.is_empty()) && !toy.scripts_are_natural;
-    let excused = NOT_VIRTUAL.iter().any(|(excused, _)| *excused == name);
+    let is_scripted = toy.nodes.iter().any(|node| !node.scripted.is_empty()) && !toy.scripts_are_realistic;
+    let is_exempt = NOT_VIRTUAL.iter().any(|(is_exempt, _)| *is_exempt == name);
     let too_long = cfg!(debug_assertions) && LONG.contains(&name);
-    if toy.nodes.is_empty() || told || excused || too_long {
+    if toy.nodes.is_empty() || is_scripted || is_exempt || too_long {
         return;
     }
-    let tries = if toy.draws_matter { LUCK } else { 1 };
+    let tries = if toy.depends_on_rng { CLI_SEEDS } else { 1 };
     let wanted = Transcript { output: comparable(toy, &transcript.output), ..transcript.clone() };
     let mut text = String::new();
     let seed = seed_for_order(toy);
-    for luck in 1..=tries {
-        let mut cluster = TerminalCluster::like(toy, seed, luck);
+    for cli_seed in 1..=tries {
+        let mut cluster = TerminalCluster::from_toy(toy, seed, cli_seed);
         let (printed, exit) =
             cluster.run_tool(&transcript.words, &transcript.shell, &transcript.typed);
         text = comparable(toy, &printed);
@@ -96,9 +96,9 @@ pub(crate) fn compare(name: &str, transcript: &Transcript, toy: &ToyCluster) {
 /// Removes nondeterministic parts of the output: progress dots, and the node order of large or
 /// newly created clusters.
 fn comparable(toy: &ToyCluster, text: &str) -> String {
-    let is_new = toy.nodes.iter().all(|node| node.knows.is_empty());
+    let is_new = toy.nodes.iter().all(|node| node.peers.is_empty());
     let mut text = text.to_owned();
-    if toy.nodes.len() > FEW || is_new {
+    if toy.nodes.len() > MAX_ORDERED_NODES || is_new {
         text = masking::sort_listings(&masking::sort_by_address(&text));
     }
     let lines = text.split_inclusive('\n');

@@ -12,7 +12,7 @@ use crate::support::transcript::ranges;
 fn unchanged(_: &mut ToyCluster) {}
 
 #[test]
-fn usage_and_mistakes_2_17() {
+fn usage_and_argument_errors_2_17() {
     as_described(&[
         "help",
         "usage",
@@ -82,7 +82,7 @@ fn call_13() {
     });
     same_output("call-set-error", "check-after-addnodes", |toy| {
         seven(toy);
-        toy.scripts_are_natural = true;
+        toy.scripts_are_realistic = true;
         for node in &mut toy.nodes {
             let reply = match node.address.as_str() {
                 "127.0.0.1:21763" => Reply::ok(),
@@ -118,7 +118,7 @@ fn set_timeout_14() {
     }
     same_output("settimeout-master-down", "check-master-down-failed", unchanged);
     same_output("settimeout-one-node-without-config-file", "backup-ok", |toy| {
-        toy.add_stranger(21774);
+        toy.add_lone_node(21774);
         toy.introduce_all();
         let error = Reply::err("The server is running without a config file");
         toy.at(21779).scripted.push(("CONFIG REWRITE".into(), 0, error));
@@ -128,7 +128,7 @@ fn set_timeout_14() {
 
 /// Adds a standalone server with six keys to import from.
 fn with_source(toy: &mut ToyCluster) {
-    toy.add_stranger(21780);
+    toy.add_lone_node(21780);
     let source = toy.at(21780);
     source.in_cluster_mode = false;
     let keys = (0..6).map(|number| (format!("imp:{number}").into_bytes(), b"1".to_vec()));

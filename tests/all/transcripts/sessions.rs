@@ -61,12 +61,12 @@ struct Session {
 type Ports = BTreeMap<String, u16>;
 
 impl Session {
-    fn new(version: Version, ports: &Ports, luck: u64) -> Session {
+    fn new(version: Version, ports: &Ports, cli_seed: u64) -> Session {
         let first_port = *ports.values().min().unwrap();
         let setup = |port: u16| {
             let mut config = Config { port, ..Config::of(version) };
             config.set("cluster-node-timeout", "2000").unwrap();
-            let id = ports.iter().find(|(_, its)| **its == port);
+            let id = ports.iter().find(|(_, node_port)| **node_port == port);
             let mut setup = NodeSetup::new([127, 0, 0, 1].into(), config);
             setup.id = id.map(|(id, _)| id.parse().unwrap());
             setup
@@ -77,7 +77,7 @@ impl Session {
         for node in 0..6 {
             world.start(NodeNo(node)).unwrap();
         }
-        let mut tools = Tools::new(Seed(luck));
+        let mut tools = Tools::new(Seed(cli_seed));
         if let Release::Valkey(..) = version.release() {
             // All Valkey sessions were recorded with valkey-cli 8.1.8.
             tools.install(Release::Valkey(8, 1, 8));
@@ -119,7 +119,7 @@ impl Session {
     }
 
     /// Performs the action that a note describes.
-    fn follow(&mut self, note: &str) {
+    fn apply_note(&mut self, note: &str) {
         let port = || note.rsplit(' ').next().unwrap().parse().unwrap();
         if note.starts_with("kill -9 of ") {
             let victim: u16 = port();
@@ -140,11 +140,11 @@ impl Session {
         }
     }
 
-    /// Waits until the reply of every running node satisfies `is_right`.
-    fn wait_for(&mut self, command: &str, is_right: impl Fn(&str) -> bool) {
+    /// Waits until the reply of every running node satisfies `is_ready`.
+    fn wait_for(&mut self, command: &str, is_ready: impl Fn(&str) -> bool) {
         for port in self.first_port..self.first_port + 6 {
             while self.world.status(self.node(port)) == ProcessStatus::Running
-                && !is_right(&self.redis_cli(&format!("-p {port} {command}")))
+                && !is_ready(&self.redis_cli(&format!("-p {port} {command}")))
             {
                 let next = self.world.now() + Span::millis(100);
                 self.run_until(next);
@@ -172,7 +172,7 @@ impl Session {
         let title = section.title.split("  (").next().unwrap().split(" (first").next().unwrap();
         if title == "note" {
             self.run_until(at);
-            self.follow(&section.text);
+            self.apply_note(&section.text);
             // Delay the remaining sections by the time that the action took.
             let late = self.world.now().since(at);
             self.start += late;
@@ -195,8 +195,8 @@ impl Session {
         let (port, words) = match command.split_once(' ') {
             Some((port, words)) if port.parse::<u16>().is_ok() => (port.parse().unwrap(), words),
             _ => {
-                let mine = section.text.lines().find(|line| line.contains("myself")).unwrap();
-                (port_in(mine).unwrap(), command)
+                let own_line = section.text.lines().find(|line| line.contains("myself")).unwrap();
+                (port_in(own_line).unwrap(), command)
             }
         };
         if words.starts_with("nodes.conf") {
@@ -212,7 +212,7 @@ fn normalise(title: &str, text: &str, ports: &Ports) -> Vec<String> {
     let text = if is_tool { sort_by_address(&listings_sorted(text)) } else { text.to_owned() };
     let mut lines: Vec<String> = text
         .lines()
-        .filter(|line| !CHANCE.iter().any(|part| line.contains(part)))
+        .filter(|line| !RACY_COUNTERS.iter().any(|part| line.contains(part)))
         .map(|line| masked(line, ports))
         .filter(|line| !line.chars().all(|c| c == '.'))
         .collect();
@@ -231,7 +231,7 @@ fn normalise(title: &str, text: &str, ports: &Ports) -> Vec<String> {
 }
 
 /// Counters for message types that depend on which node detects an event first.
-const CHANCE: [&str; 3] = ["_messages_fail_", "_messages_update_", "_messages_auth-"];
+const RACY_COUNTERS: [&str; 3] = ["_messages_fail_", "_messages_update_", "_messages_auth-"];
 
 /// Commands whose replies contain timestamps and offsets on separate lines. They also omit replicas
 /// with an offset of 0.
@@ -239,7 +239,7 @@ const TIMES: [&str; 5] =
     ["cluster slots", "cluster links", "cluster shards", "cluster migration", "getslotmigrations"];
 
 /// Transient states of a slot migration.
-const ON_THE_WAY: [&str; 9] = [
+const TRANSIENT_STATES: [&str; 9] = [
     "connecting",
     "auth-reply",
     "handshake-reply",
@@ -252,7 +252,7 @@ const ON_THE_WAY: [&str; 9] = [
 ];
 
 /// Prefixes of numbers that depend on timing.
-const NUMBERS_BEHIND: [&str; 5] = [
+const VOLATILE_PREFIXES: [&str; 5] = [
     ",lag=",
     "master_repl_offset:",
     "repl_backlog_histlen:",
@@ -295,11 +295,11 @@ fn masked(line: &str, ports: &Ports) -> String {
     {
         return format!("{name}:N");
     }
-    if ON_THE_WAY.contains(&line) {
+    if TRANSIENT_STATES.contains(&line) {
         return "on the way".to_owned();
     }
     let mut line = line.to_owned();
-    for name in NUMBERS_BEHIND {
+    for name in VOLATILE_PREFIXES {
         if let Some((before, after)) = line.split_once(name) {
             let rest = after.trim_start_matches(|c: char| c.is_ascii_digit());
             line = format!("{before}{name}N{rest}");
@@ -341,7 +341,7 @@ fn servers(sections: &[Section]) -> Ports {
 }
 
 /// Returns the lines of `--cluster create` output that assign replicas to masters.
-fn allotment(text: &str) -> Vec<&str> {
+fn replica_assignment(text: &str) -> Vec<&str> {
     text.lines().filter(|line| line.contains("replicates")).take(3).collect()
 }
 
@@ -353,12 +353,12 @@ fn differences(name: &str, version: Version) -> String {
     // assignment.
     let create = sections.iter().find(|section| section.title.contains("-cli --cluster create"));
     let create = create.unwrap();
-    let is_right = |luck: &u64| {
-        let printed = Session::new(version, &ports, *luck).replay(create).unwrap();
-        allotment(&printed) == allotment(&create.text)
+    let matches_recording = |cli_seed: &u64| {
+        let printed = Session::new(version, &ports, *cli_seed).replay(create).unwrap();
+        replica_assignment(&printed) == replica_assignment(&create.text)
     };
-    let luck = (1..200).find(is_right).expect("no seed reproduces the recorded assignment");
-    let mut session = Session::new(version, &ports, luck);
+    let cli_seed = (1..200).find(matches_recording).expect("no seed reproduces the recorded assignment");
+    let mut session = Session::new(version, &ports, cli_seed);
     let mut report = String::new();
     for section in &sections {
         let Some(printed) = session.replay(section) else { continue };
@@ -381,7 +381,7 @@ fn differences(name: &str, version: Version) -> String {
 }
 
 #[test]
-fn sessions_with_later_versions_are_replayed_whole() {
+fn recorded_sessions_of_later_versions_replay() {
     let mut report = String::new();
     for (name, version) in Version::ALL {
         if common::path(&format!("tests/data/golden/versions/{name}/transcript.txt")).exists() {
@@ -397,7 +397,7 @@ fn sessions_with_later_versions_are_replayed_whole() {
 /// `tests/data/golden/versions/VERSION/resp3.txt` contains redis-cli commands and their recorded
 /// output.
 #[test]
-fn replies_of_resp3_are_printed_as_each_tool_prints_them() {
+fn resp3_output_matches_each_cli_version() {
     const PORT: u16 = 23_900;
     let mut recordings = 0;
     for (name, version) in Version::ALL {

@@ -8,30 +8,30 @@ use crate::support::transcript::{Transcript, ranges};
 
 /// The port, ID and role of each node, in the order that the first node lists them. An empty ID is
 /// replaced with a generated one.
-type Layout<'a> = &'a [(u16, &'a str, Holds<'a>)];
+type Layout<'a> = &'a [(u16, &'a str, LayoutRole<'a>)];
 
 #[derive(Clone, Copy)]
-enum Holds<'a> {
+enum LayoutRole<'a> {
     Slots(&'a str),
     ReplicaOf(u16),
 }
 
-use Holds::{ReplicaOf, Slots};
+use LayoutRole::{ReplicaOf, Slots};
 
 fn toy(layout: Layout<'_>) -> ToyCluster {
     let mut nodes: Vec<ToyNode> = Vec::new();
-    for (port, id, holds) in layout {
+    for (port, id, role) in layout {
         let id = if id.is_empty() { format!("{port:0<40}") } else { (*id).to_owned() };
         let mut node = ToyNode::new(&id, &format!("127.0.0.1:{port}"));
-        match holds {
+        match role {
             Slots(slots) => node.slots = ranges(slots),
             ReplicaOf(_) => node.master = Some(String::new()),
         }
         nodes.push(node);
     }
     let mut toy = ToyCluster::new(nodes);
-    for (port, _, holds) in layout {
-        if let ReplicaOf(master) = holds {
+    for (port, _, role) in layout {
+        if let ReplicaOf(master) = role {
             let master = toy.id(*master);
             toy.at(*port).master = Some(master);
         }
@@ -54,12 +54,12 @@ fn same_wire_if(
     let exit = replay(name, &transcript, &mut toy);
     let ours: Vec<String> =
         toy.wire.iter().filter(|line| shown(line)).map(|line| shorten(line)).collect();
-    let theirs: Vec<String> =
+    let recorded: Vec<String> =
         transcript.output.lines().map(|line| line.trim_start().to_owned()).collect();
-    for (ours, theirs) in ours.iter().zip(&theirs) {
-        assert_eq!(ours, theirs, "{name}");
+    for (ours, recorded) in ours.iter().zip(&recorded) {
+        assert_eq!(ours, recorded, "{name}");
     }
-    assert_eq!(ours.len(), theirs.len(), "{name}");
+    assert_eq!(ours.len(), recorded.len(), "{name}");
     assert_eq!(exit, transcript.exit, "{name}");
 }
 
@@ -105,12 +105,12 @@ fn reshard_8_1() {
 
 #[test]
 fn reshard_with_passwords_and_replicas_3_1() {
-    let locked = toy(&[
+    let with_password = toy(&[
         (21781, "42b9a433b1889738ccfce5176ad3f1846bf76ffe", Slots("0-5460")),
         (21782, "ccd8449075679088bea3ce4e2b13b008069e0f72", Slots("5461-10922")),
         (21783, "", Slots("10923-16383")),
     ]);
-    same_wire("wire-reshard-with-auth", locked, |toy| {
+    same_wire("wire-reshard-with-auth", with_password, |toy| {
         for node in &mut toy.nodes {
             node.password = Some("secret".to_owned());
         }
@@ -238,13 +238,13 @@ fn fix_uncovered_and_disputed_slots_12_3_12_4() {
     };
     // The recording omits COUNTKEYSINSLOT except for the disputed slot and its neighbours.
     same_wire_if(name, broken(), dispute, |line| {
-        let asked = line.rsplit_once(" COUNTKEYSINSLOT ").map(|(_, slot)| slot.parse::<u16>());
-        asked.is_none_or(|slot| (799..=801).contains(&slot.unwrap()))
+        let queried = line.rsplit_once(" COUNTKEYSINSLOT ").map(|(_, slot)| slot.parse::<u16>());
+        queried.is_none_or(|slot| (799..=801).contains(&slot.unwrap()))
     });
 }
 
 /// Builds empty nodes. Once joined, they are listed in the order given by `listed`.
-fn strangers(ports: std::ops::RangeInclusive<u16>, listed: &[u16]) -> ToyCluster {
+fn empty_nodes(ports: std::ops::RangeInclusive<u16>, listed: &[u16]) -> ToyCluster {
     let nodes =
         ports.map(|port| ToyNode::new(&format!("{port:0<40}"), &format!("127.0.0.1:{port}")));
     let mut toy = ToyCluster::new(nodes.collect());
@@ -254,10 +254,10 @@ fn strangers(ports: std::ops::RangeInclusive<u16>, listed: &[u16]) -> ToyCluster
 
 #[test]
 fn create_5_6() {
-    let three = strangers(21711..=21713, &[21713, 21712]);
+    let three = empty_nodes(21711..=21713, &[21713, 21712]);
     same_wire("wire-create-3-masters", three, |_| {});
     let order = [21736, 21734, 21732, 21733, 21735];
-    same_wire("wire-create-6-nodes-replicas-1", strangers(21731..=21736, &order), |toy| {
+    same_wire("wire-create-6-nodes-replicas-1", empty_nodes(21731..=21736, &order), |toy| {
         toy.at(21731).id = "9128918ea3a97635fe01f29c938de46fe362f2bf".to_owned();
         toy.at(21732).id = "8e85cbc6a00a2f0d242b2b6168b91b503c1a39bb".to_owned();
         toy.at(21733).id = "0e47d308f282fa7b2933ea53b352b8a182f4c386".to_owned();
@@ -277,12 +277,12 @@ fn add_node_6() {
             (21714, "", ReplicaOf(21713)),
         ])
     };
-    same_wire("wire-addnode-master", cluster(), |toy| toy.add_stranger(21717));
+    same_wire("wire-addnode-master", cluster(), |toy| toy.add_lone_node(21717));
     same_wire("wire-addnode-slave", cluster(), |toy| {
         toy.remove(21716);
         toy.order = [21713, 21714, 21712].map(|port| format!("127.0.0.1:{port}")).to_vec();
         toy.at(21711).id = "feb8a2863a7c9e2bd003d820a2589d86f149d971".to_owned();
-        toy.add_stranger(21716);
+        toy.add_lone_node(21716);
     });
 }
 
@@ -334,7 +334,7 @@ fn with_source() -> ToyCluster {
         (21776, "", ReplicaOf(21771)),
         (21779, "", Slots("")),
     ]);
-    toy.add_stranger(21780);
+    toy.add_lone_node(21780);
     toy.at(21780).in_cluster_mode = false;
     let keys = [5, 1, 2, 3, 4, 0].map(|number| Reply::bulk(format!("imp:{number}")));
     let reply = Reply::Array(vec![Reply::bulk("0"), Reply::Array(keys.to_vec())]);

@@ -6,11 +6,11 @@ use std::ops::ControlFlow;
 
 use rayon::prelude::*;
 use redis_cluster_sim::rng::{Purpose, Seed, SmallStream};
-use redis_cluster_sim::runner::record::{Record, Sink, What};
+use redis_cluster_sim::runner::record::{Record, Sink, RecordEvent};
 use redis_cluster_sim::runner::{self, Options};
 use redis_cluster_sim::scenario::{self, draft};
 use redis_cluster_sim::time::{Span, Time};
-use redis_cluster_sim::whatif::{Bench, WhatifQuestion};
+use redis_cluster_sim::whatif::{TrialRunner, WhatifQuestion};
 use redis_cluster_sim::workload::Outage;
 
 use super::{no_files, pool};
@@ -18,104 +18,104 @@ use super::{no_files, pool};
 const TIMEOUT: &str = "config.cluster-node-timeout=1000";
 
 /// A random cluster of three to five masters on three hosts. Most masters have a replica.
-struct Ground {
+struct RandomCluster {
     listing: String,
     /// The first and the last slot of each master.
     shards: Vec<(u16, u16)>,
     addresses: Vec<String>,
 }
 
-fn ground(lots: &mut SmallStream) -> Ground {
-    let masters = 3 + lots.below(3);
-    let mut ground = Ground { listing: String::new(), shards: Vec::new(), addresses: Vec::new() };
+fn random_cluster(rng: &mut SmallStream) -> RandomCluster {
+    let masters = 3 + rng.below(3);
+    let mut cluster = RandomCluster { listing: String::new(), shards: Vec::new(), addresses: Vec::new() };
     let mut add = |number: u32, host: u32, role: String| {
         let address = format!("10.0.0.{}:{}", host + 1, 7000 + number);
-        let listing = &mut ground.listing;
+        let listing = &mut cluster.listing;
         writeln!(listing, "{number:040x} {address}@1{} {role}", 7000 + number).unwrap();
-        ground.addresses.push(address);
+        cluster.addresses.push(address);
     };
     for master in 0..masters {
         let first = 16_384 * master / masters;
         let last = 16_384 * (master + 1) / masters - 1;
         let slots = format!("master - 0 0 {} connected {first}-{last}", master + 1);
-        add(master, lots.below(3), slots);
-        ground.shards.push((first as u16, last as u16));
-        if lots.below(5) > 0 {
+        add(master, rng.below(3), slots);
+        cluster.shards.push((first as u16, last as u16));
+        if rng.below(5) > 0 {
             let role = format!("slave {master:040x} 0 0 {} connected", master + 1);
-            add(100 + master, lots.below(3), role);
+            add(100 + master, rng.below(3), role);
         }
     }
-    ground
+    cluster
 }
 
 /// Generates a random fault on a node or host. Most faults are temporary.
-fn fault(ground: &Ground, lots: &mut SmallStream) -> String {
-    let one_of = |lots: &mut SmallStream, words: &[&str]| {
-        words[lots.below(words.len() as u32) as usize].to_owned()
+fn fault(cluster: &RandomCluster, rng: &mut SmallStream) -> String {
+    let one_of = |rng: &mut SmallStream, words: &[&str]| {
+        words[rng.below(words.len() as u32) as usize].to_owned()
     };
-    let addresses: Vec<&str> = ground.addresses.iter().map(String::as_str).collect();
-    let node = one_of(lots, &addresses);
+    let addresses: Vec<&str> = cluster.addresses.iter().map(String::as_str).collect();
+    let node = one_of(rng, &addresses);
     let host = node.split(':').next().unwrap_or_default().to_owned();
-    let whom = if lots.below(3) == 0 { format!("host {host}") } else { node };
-    let lasts = 1 + lots.below(6);
-    match lots.below(6) {
-        0 => format!("restart {whom}"),
-        1 => format!("partition {whom} | rest for {lasts}s"),
-        2 => format!("pause {whom} for {lasts}s"),
-        3 => format!("{} {whom}", one_of(lots, &["kill", "stop"])),
-        _ => format!("{} {whom} for {lasts}s", one_of(lots, &["kill", "stop", "power-off"])),
+    let target = if rng.below(3) == 0 { format!("host {host}") } else { node };
+    let secs = 1 + rng.below(6);
+    match rng.below(6) {
+        0 => format!("restart {target}"),
+        1 => format!("partition {target} | rest for {secs}s"),
+        2 => format!("pause {target} for {secs}s"),
+        3 => format!("{} {target}", one_of(rng, &["kill", "stop"])),
+        _ => format!("{} {target} for {secs}s", one_of(rng, &["kill", "stop", "power-off"])),
     }
 }
 
 /// The fault time, lost writes and outages that `sim run` reports.
 #[derive(Default)]
-struct Told {
+struct RunObservations {
     fault: Time,
     lost: u64,
     outages: Vec<Outage>,
 }
 
-impl Sink for Told {
+impl Sink for RunObservations {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match &record.what {
-            What::Note(text) if text == "here it comes" => self.fault = record.at,
-            What::Lost(_) => self.lost += 1,
-            What::Workload(outcome) => self.outages.clone_from(&outcome.summary.outages),
+            RecordEvent::Note(text) if text == "here it comes" => self.fault = record.at,
+            RecordEvent::Lost(_) => self.lost += 1,
+            RecordEvent::Workload(outcome) => self.outages.clone_from(&outcome.summary.outages),
             _ => {}
         }
         ControlFlow::Continue(())
     }
 }
 
-impl Told {
+impl RunObservations {
     /// Returns the longest outage of a slot after the fault, and whether the slot recovered from
     /// it.
     fn outage(&self, slot: u16) -> (Span, bool) {
-        let its = self.outages.iter().filter(|it| it.first <= slot && slot <= it.last);
-        let since = its.filter(|it| it.to > self.fault);
+        let of_slot = self.outages.iter().filter(|it| it.first <= slot && slot <= it.last);
+        let since = of_slot.filter(|it| it.to > self.fault);
         let spans = since.map(|it| (it.to.since(it.from.max(self.fault)), it.recovered));
         spans.max_by_key(|(lasted, _)| *lasted).unwrap_or((Span::ZERO, true))
     }
 }
 
 /// Runs the fault as an ordinary scenario.
-fn told(ground: &Ground, fault: &str) -> Told {
+fn run_scenario(cluster: &RandomCluster, fault: &str) -> RunObservations {
     let text = format!(
         "[cluster]\nnodes = '''\n{}'''\n[[workload]]\nname = \"clients\"\nclients = 10\nrate = 10\npipeline = 20\n\
          retries = 0\nstarted = true\n[script]\nsteps = [\"wait 5s..7s\", \"note here it comes\", \"{fault}\", \"wait 40s\"]\n",
-        ground.listing
+        cluster.listing
     );
     let plan = scenario::load("run.toml", text.as_bytes(), &[TIMEOUT.to_owned()]);
     let plan = plan.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
-    let mut told = Told::default();
+    let mut observed = RunObservations::default();
     let options = Options { seed: Some(Seed(0)), without_logs: true, ..Options::default() };
-    runner::run(&plan, &options, &mut told);
-    told
+    runner::run(&plan, &options, &mut observed);
+    observed
 }
 
-fn compare(ground: &Ground, fault: &str) {
+fn compare(cluster: &RandomCluster, fault: &str) {
     let question = WhatifQuestion {
-        cluster: draft::cluster("nodes.txt", ground.listing.as_bytes()).unwrap(),
+        cluster: draft::cluster("nodes.txt", cluster.listing.as_bytes()).unwrap(),
         faults: vec![fault.to_owned()],
         redis_conf: None,
         zones: Vec::new(),
@@ -124,17 +124,17 @@ fn compare(ground: &Ground, fault: &str) {
         runs: 1,
         files: &no_files,
     };
-    let answer = question.answer_in_short(&Bench { pool: &pool(), done: &|| () });
+    let answer = question.answer_without_advice(&TrialRunner { pool: &pool(), done: &|| () });
     let answer = answer.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
-    let told = told(ground, fault);
-    let shown = format!("{fault}\n{}", ground.listing);
-    assert_eq!(answer.trial.lost().worst(), told.lost, "lost writes: {shown}");
+    let observed = run_scenario(cluster, fault);
+    let shown = format!("{fault}\n{}", cluster.listing);
+    assert_eq!(answer.trial.lost().worst(), observed.lost, "lost writes: {shown}");
     let mut missed = Vec::new();
     for shard in answer.hit.iter().chain(&answer.others).copied() {
         let slots = &answer.plan.masters[shard].slots;
         let (first, last) = slots.runs().next().expect("slots");
-        assert!(ground.shards.contains(&(first.number(), last.number())));
-        let (lasted, is_over) = told.outage(first.number());
+        assert!(cluster.shards.contains(&(first.number(), last.number())));
+        let (lasted, is_over) = observed.outage(first.number());
         assert_eq!(answer.trial.always_serves(&[shard]), is_over, "slot {first}: {shown}");
         // An outage that never ends lasts as long as the run, so its duration is not comparable.
         if is_over {
@@ -153,22 +153,22 @@ fn compare(ground: &Ground, fault: &str) {
 /// Compares `faults` random faults on each generated cluster.
 fn compare_all(clusters: std::ops::Range<u64>, faults: u32) {
     clusters.into_par_iter().for_each(|number| {
-        let mut lots = Seed(number).small_stream(Purpose::Plan, 0, 0);
-        let ground = ground(&mut lots);
+        let mut rng = Seed(number).small_stream(Purpose::Plan, 0, 0);
+        let cluster = random_cluster(&mut rng);
         for _ in 0..faults {
-            compare(&ground, &fault(&ground, &mut lots));
+            compare(&cluster, &fault(&cluster, &mut rng));
         }
     });
 }
 
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all whatif:: -- --ignored"]
-fn an_answer_says_what_a_run_of_the_same_fault_says() {
+fn whatif_agrees_with_run() {
     compare_all(0..10, 1);
 }
 
 #[test]
 #[ignore = "long: cargo test --profile ci --test all whatif:: -- --ignored"]
-fn an_answer_says_what_a_run_says_of_many_faults() {
+fn whatif_agrees_with_run_on_many_faults() {
     compare_all(0..100, 3);
 }

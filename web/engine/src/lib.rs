@@ -14,7 +14,7 @@ thread_local! {
     /// The buffer that holds the request and later its reply.
     static TEXT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
     /// The message of the last panic.
-    static COMPLAINT: RefCell<String> = const { RefCell::new(String::new()) };
+    static PANIC_MESSAGE: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
 /// Allocates a request buffer of `length` bytes and returns a pointer to it.
@@ -30,7 +30,7 @@ pub extern "C" fn room(length: usize) -> *mut u8 {
 /// Handles the request in the buffer and returns the length of the reply in bytes.
 #[unsafe(no_mangle)]
 pub extern "C" fn answer() -> usize {
-    panic::set_hook(Box::new(|info| COMPLAINT.set(info.to_string())));
+    panic::set_hook(Box::new(|info| PANIC_MESSAGE.set(info.to_string())));
     let question = TEXT.take();
     TEXT.set(redis_cluster_sim::playground::answer(&question));
     TEXT.with_borrow(Vec::len)
@@ -45,11 +45,11 @@ pub extern "C" fn reply() -> *const u8 {
 /// Returns a pointer to the panic message.
 #[unsafe(no_mangle)]
 pub extern "C" fn complaint() -> *const u8 {
-    COMPLAINT.with_borrow(|complaint| complaint.as_ptr())
+    PANIC_MESSAGE.with_borrow(|complaint| complaint.as_ptr())
 }
 
 /// Returns the length of the panic message in bytes.
 #[unsafe(no_mangle)]
 pub extern "C" fn complaint_length() -> usize {
-    COMPLAINT.with_borrow(String::len)
+    PANIC_MESSAGE.with_borrow(String::len)
 }

@@ -28,7 +28,7 @@ impl<'a, T> Task<'a, T> {
 ///
 /// # Panics
 /// Panics if the future returns `Poll::Pending`.
-pub fn run_at_once<T>(future: impl Future<Output = T>) -> T {
+pub fn run_ready<T>(future: impl Future<Output = T>) -> T {
     match pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(output) => output,
         Poll::Pending => panic!("future blocked on a host that should respond immediately"),
@@ -42,7 +42,7 @@ mod tests {
     use std::future::poll_fn;
 
     #[test]
-    fn a_task_goes_on_where_it_waited() {
+    fn task_resumes_after_blocking() {
         let open = Cell::new(false);
         let mut task = Task::new(async {
             poll_fn(|_| if open.get() { Poll::Ready(()) } else { Poll::Pending }).await;
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn a_future_that_never_waits_is_done_at_once() {
-        assert_eq!(run_at_once(async { 1 + 1 }), 2);
+    fn ready_future_completes_immediately() {
+        assert_eq!(run_ready(async { 1 + 1 }), 2);
     }
 }

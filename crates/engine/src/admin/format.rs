@@ -110,7 +110,7 @@ impl Formatter {
             self.push(name, &inner, text);
             text.pop();
             text.extend(b" => ");
-            if self.release.has(BREAKS_BEFORE_NESTED_VALUES) && has_lines(value) {
+            if self.release.has(BREAKS_BEFORE_NESTED_VALUES) && is_multiline(value) {
                 text.push(b'\n');
                 text.extend(inner.bytes());
             }
@@ -119,14 +119,14 @@ impl Formatter {
     }
 }
 
-fn has_lines(value: &Reply) -> bool {
+fn is_multiline(value: &Reply) -> bool {
     match value {
         Reply::Array(elements)
         | Reply::Pairs(elements)
         | Reply::Set(elements)
-        | Reply::Push(elements) => elements.len() > 1 || elements.first().is_some_and(has_lines),
+        | Reply::Push(elements) => elements.len() > 1 || elements.first().is_some_and(is_multiline),
         Reply::Map(fields) | Reply::PairedMap(fields) => {
-            fields.len() > 2 || fields.last().is_some_and(has_lines)
+            fields.len() > 2 || fields.last().is_some_and(is_multiline)
         }
         _ => false,
     }
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn simple_replies_show_their_type_to_people_18_2() {
+    fn formats_scalar_replies_18_2() {
         assert_eq!(formatted(&Reply::ok()), "OK\n");
         assert_eq!(formatted(&Reply::err("no")), "(error) ERR no\n");
         assert_eq!(formatted(&Reply::Int(5)), "(integer) 5\n");
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn array_numbers_are_aligned_and_nested_lines_indented_18_2() {
+    fn aligns_and_indents_nested_arrays_18_2() {
         let inner = Reply::Array(vec![Reply::Int(1), Reply::bulk("x")]);
         let mut elements = vec![Reply::Int(0); 9];
         elements.push(inner);
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn raw_errors_carry_their_own_newline_18_2() {
+    fn raw_errors_end_with_newline_18_2() {
         use sim_store::resp::Reply;
         assert_eq!(raw(&Reply::err("no")), b"ERR no\n");
         assert_eq!(raw(&Reply::Nil), b"");
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn csv_quotes_text_and_names_errors_18_2() {
+    fn csv_quotes_strings_and_tags_errors_18_2() {
         let reply =
             Reply::Array(vec![Reply::bulk("a"), Reply::Int(1), Reply::Nil, Reply::err("x")]);
         assert_eq!(csv(&reply), "\"a\",1,NULL,ERROR,\"ERR x\"");
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn maps_and_sets_of_resp3_have_signs_of_their_own() {
+    fn formats_resp3_maps_and_sets() {
         let text = |text: &str| Reply::bulk(text);
         let set = Reply::Set(vec![text("a"), text("b")]);
         let map = Reply::Map(vec![text("one"), text("1"), text("set"), set]);

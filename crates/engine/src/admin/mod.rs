@@ -49,7 +49,7 @@ pub struct Shell {
 
 /// The reason a `redis-cli` process cannot be simulated to completion.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Stuck {
+pub enum CliRunError {
     #[error("`{0}` is not simulated")]
     Unsupported(String),
     /// Input is at EOF, so `redis-cli` would repeat the prompt forever (cli §2.9).
@@ -65,7 +65,7 @@ enum Stop {
     Failed,
     Exit(ExitCode),
     Unsupported(String),
-    AsksForEver(String),
+    EndlessPrompt(String),
 }
 
 impl Stop {
@@ -77,9 +77,9 @@ impl Stop {
 /// Returns the servers that `redis-cli` first connects to when run with these arguments. The list
 /// is empty if it exits before connecting.
 #[must_use]
-pub fn contacts(words: &[String]) -> Vec<Address> {
+pub fn initial_addresses(words: &[String]) -> Vec<Address> {
     match ToolOptions::parse(words, &Shell::default(), ToolRelease::ANY) {
-        Ok(ToolOptions { cluster: Some(command), .. }) => cluster::contacts(&command),
+        Ok(ToolOptions { cluster: Some(command), .. }) => cluster::initial_addresses(&command),
         Ok(ToolOptions { socket: None, address, .. }) => vec![address],
         Ok(_) | Err(_) => Vec::new(),
     }
@@ -103,13 +103,13 @@ pub async fn run<H: Host>(
     host: &mut H,
     shell: &Shell,
     words: &[String],
-) -> Result<ExitCode, Stuck> {
+) -> Result<ExitCode, CliRunError> {
     match try_run(host, shell, words).await {
         Ok(()) => Ok(ExitCode(0)),
         Err(Stop::Failed) => Ok(ExitCode(1)),
         Err(Stop::Exit(code)) => Ok(code),
-        Err(Stop::Unsupported(what)) => Err(Stuck::Unsupported(what)),
-        Err(Stop::AsksForEver(question)) => Err(Stuck::AsksForEver(question)),
+        Err(Stop::Unsupported(what)) => Err(CliRunError::Unsupported(what)),
+        Err(Stop::EndlessPrompt(question)) => Err(CliRunError::AsksForEver(question)),
     }
 }
 
@@ -131,7 +131,7 @@ async fn try_run<H: Host>(host: &mut H, shell: &Shell, words: &[String]) -> Resu
         }
         Err(OptionError::Unsupported(word)) => return Err(Stop::Unsupported(word)),
     };
-    if options.warns_of_password() {
+    if options.should_warn_about_password() {
         let warning = b"Warning: Using a password with '-a' or '-u' option on the command line \
             interface may not be safe.\n";
         host.print(Channel::Stderr, warning);

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn integers_are_read_like_atoi_2_1() {
+    fn parses_integers_like_atoi_2_1() {
         assert_eq!(atoi("7000"), 7000);
         assert_eq!(atoi(" -4x"), -4);
         assert_eq!(atoi("abc"), 0);
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn floats_are_read_like_atof_2_3() {
+    fn parses_floats_like_atof_2_3() {
         assert_eq!(atof("0.01"), 0.01);
         assert_eq!(atof("2.5%"), 2.5);
         assert_eq!(atof("1e3e"), 1000.0);
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn floats_without_an_int_become_the_smallest_int() {
+    fn out_of_range_floats_become_int_min() {
         assert_eq!(to_int(-3.9), -3);
         assert_eq!(to_int(f32::NAN), i32::MIN);
         assert_eq!(to_int(f32::INFINITY), i32::MIN);

@@ -7,7 +7,7 @@
 use super::Shell;
 use super::host::Address;
 use super::numbers::{atof, atoi, strtol};
-use super::release::{MOVES_SLOT_RANGES, SAYS_PRIMARY, ToolRelease};
+use super::release::{MOVES_SLOT_RANGES, USES_PRIMARY, ToolRelease};
 use sim_store::resp::{Args, args};
 use sim_store::rules::Since;
 use sim_store::time::Span;
@@ -63,7 +63,7 @@ impl Credentials {
     }
 
     /// Returns the `AUTH` or `AUTH2` arguments for `MIGRATE`.
-    pub(super) fn migrate_words(&self) -> Args {
+    pub(super) fn migrate_args(&self) -> Args {
         match (&self.user, &self.password) {
             (_, None) => Args::new(),
             (None, Some(password)) => args(["AUTH", password]),
@@ -197,7 +197,7 @@ impl ToolOptions {
 
     /// Returns true if the warning about passwords on the command line should be printed (cli
     /// §2.4).
-    pub(super) fn warns_of_password(&self) -> bool {
+    pub(super) fn should_warn_about_password(&self) -> bool {
         !self.no_auth_warning && self.credentials.password.is_some()
     }
 }
@@ -280,12 +280,12 @@ impl<'a> Parser<'a> {
         let (options, release) = (&mut self.cluster, self.release);
         // valkey-cli accepts both the old and the new spellings.
         let word = match word {
-            "--cluster-only-primaries" if release.has(SAYS_PRIMARY) => "--cluster-only-masters",
-            "--cluster-replica" if release.has(SAYS_PRIMARY) => "--cluster-slave",
-            "--cluster-use-empty-primaries" if release.has(SAYS_PRIMARY) => {
+            "--cluster-only-primaries" if release.has(USES_PRIMARY) => "--cluster-only-masters",
+            "--cluster-replica" if release.has(USES_PRIMARY) => "--cluster-slave",
+            "--cluster-use-empty-primaries" if release.has(USES_PRIMARY) => {
                 "--cluster-use-empty-masters"
             }
-            "--cluster-fix-with-unreachable-primaries" if release.has(SAYS_PRIMARY) => {
+            "--cluster-fix-with-unreachable-primaries" if release.has(USES_PRIMARY) => {
                 "--cluster-fix-with-unreachable-masters"
             }
             word => word,
@@ -366,7 +366,7 @@ impl<'a> Parser<'a> {
         match word {
             "--cluster-replicas" => options.replicas = atoi(value),
             "--cluster-master-id" => options.master_id = Some(value.to_owned()),
-            "--cluster-primary-id" if self.release.has(SAYS_PRIMARY) => {
+            "--cluster-primary-id" if self.release.has(USES_PRIMARY) => {
                 options.master_id = Some(value.to_owned());
             }
             "--cluster-from" => options.from = Some(value.to_owned()),
@@ -464,7 +464,7 @@ mod tests {
         parse(line).cluster.unwrap()
     }
 
-    fn refusal(line: &str) -> String {
+    fn parse_error(line: &str) -> String {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         match ToolOptions::parse(&words, &Shell::default(), FIRST) {
             Err(OptionError::Error(text)) => text,
@@ -480,14 +480,14 @@ mod tests {
     }
 
     #[test]
-    fn arguments_of_a_sub_command_end_at_the_first_dash_2_1() {
+    fn subcommand_arguments_end_at_first_dash_2_1() {
         let command = cluster("--cluster call a:1 get key --cluster-only-masters stray");
         assert_eq!(command.arguments, ["a:1", "get", "key"]);
         assert!(command.options.only_masters);
     }
 
     #[test]
-    fn arguments_may_come_after_options_but_only_once_2_1() {
+    fn only_first_run_of_arguments_is_used_2_1() {
         let command = cluster("--cluster create --cluster-replicas 1 a:1 b:2 --cluster-yes c:3");
         assert_eq!(command.arguments, ["a:1", "b:2"]);
         assert_eq!(command.options.replicas, 1);
@@ -495,7 +495,7 @@ mod tests {
     }
 
     #[test]
-    fn weights_are_all_words_with_an_equals_sign_2_3() {
+    fn weights_consume_arguments_with_equals_sign_2_3() {
         let command = cluster("--cluster rebalance a:1 --cluster-weight x=1 -y=2 foo --verbose");
         assert_eq!(command.options.weights, ["x=1", "-y=2"]);
         let command = cluster("--cluster rebalance a:1 --cluster-weight foo --cluster-weight x=1");
@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_of_an_option_counts_2_1() {
+    fn last_occurrence_of_option_wins_2_1() {
         assert_eq!(
             cluster("--cluster fix a:1 --cluster-timeout 1 --cluster-timeout 2x")
                 .options
@@ -514,14 +514,14 @@ mod tests {
     }
 
     #[test]
-    fn an_option_without_its_value_is_not_known_2_5() {
-        assert_eq!(refusal("-n"), "Unrecognized option or bad number of args for: '-n'\n");
-        assert!(refusal("-h").starts_with("redis-cli 6.2.3\n\nUsage: "));
-        assert!(refusal("--cluster").starts_with("redis-cli 6.2.3\n\nUsage: "));
+    fn option_without_value_is_unrecognized_2_5() {
+        assert_eq!(parse_error("-n"), "Unrecognized option or bad number of args for: '-n'\n");
+        assert!(parse_error("-h").starts_with("redis-cli 6.2.3\n\nUsage: "));
+        assert!(parse_error("--cluster").starts_with("redis-cli 6.2.3\n\nUsage: "));
     }
 
     #[test]
-    fn modes_that_are_not_simulated_are_refused() {
+    fn unsupported_modes_are_rejected() {
         let words = ["--scan".to_owned()];
         assert!(matches!(
             ToolOptions::parse(&words, &Shell::default(), FIRST),

@@ -4,7 +4,7 @@ use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
 /// valkey-cli prints "primary" and "replica", and accepts both words in its options.
-pub(super) const SAYS_PRIMARY: Since = Since::VALKEY;
+pub(super) const USES_PRIMARY: Since = Since::VALKEY;
 /// `del-node` also removes unreachable nodes.
 pub(super) const REMOVES_UNREACHABLE: Since = Since::valkey(8, 1);
 /// `reshard` and `rebalance` plan slot ranges, and can migrate them atomically.
@@ -24,33 +24,33 @@ pub(super) struct ToolRelease(pub(super) Release);
 
 /// The product names and role names used in output.
 #[derive(Debug)]
-pub(super) struct Words {
+pub(super) struct CliTerms {
     pub(super) tool: &'static str,
     pub(super) server: &'static str,
     pub(super) master: &'static str,
     pub(super) masters: &'static str,
     /// The capitalised form of `master`.
-    pub(super) a_master: &'static str,
+    pub(super) master_capitalized: &'static str,
     pub(super) replica: &'static str,
     pub(super) replicas: &'static str,
 }
 
-static REDIS: Words = Words {
+static REDIS: CliTerms = CliTerms {
     tool: "redis-cli",
     server: "Redis",
     master: "master",
     masters: "masters",
-    a_master: "Master",
+    master_capitalized: "Master",
     replica: "slave",
     replicas: "slaves",
 };
 
-static VALKEY: Words = Words {
+static VALKEY: CliTerms = CliTerms {
     tool: "valkey-cli",
     server: "Valkey",
     master: "primary",
     masters: "primaries",
-    a_master: "Primary",
+    master_capitalized: "Primary",
     replica: "replica",
     replicas: "replicas",
 };
@@ -60,8 +60,8 @@ impl ToolRelease {
         behaviour.is_in(self.0)
     }
 
-    pub(super) fn words(self) -> &'static Words {
-        if self.has(SAYS_PRIMARY) { &VALKEY } else { &REDIS }
+    pub(super) fn terms(self) -> &'static CliTerms {
+        if self.has(USES_PRIMARY) { &VALKEY } else { &REDIS }
     }
 
     /// The release that accepts the most options, used to parse arguments before the actual release
@@ -76,6 +76,6 @@ impl ToolRelease {
     /// Returns the program name and version, as printed by `--version`.
     pub(super) fn title(self) -> String {
         let (major, minor, patch) = self.0.number();
-        format!("{} {major}.{minor}.{patch}", self.words().tool)
+        format!("{} {major}.{minor}.{patch}", self.terms().tool)
     }
 }

@@ -24,14 +24,14 @@ pub(super) fn apply(options: &mut ToolOptions, uri: &str) -> Result<(), String> 
         options.credentials.password = Some(percent_decode(password)?);
         rest = after;
     }
-    let (place, database) = rest.split_once('/').unwrap_or((rest, ""));
-    if !place.is_empty() {
-        let host = match place.split_once(':') {
+    let (authority, database) = rest.split_once('/').unwrap_or((rest, ""));
+    if !authority.is_empty() {
+        let host = match authority.split_once(':') {
             Some((host, port)) => {
                 options.address.port = atoi(port);
                 host
             }
-            None => place,
+            None => authority,
         };
         options.address.host = host.to_owned();
     }
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_uri_gives_host_port_database_and_credentials_18_0() {
+    fn parses_all_uri_components_18_0() {
         let options = parse("redis://me:p%40ss@example:7000/2").unwrap();
         assert_eq!(options.address.to_string(), "example:7000");
         assert_eq!(options.database, 2);
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_uri_does_not_say_keeps_its_default_18_0() {
+    fn missing_uri_components_keep_defaults_18_0() {
         let options = parse("redis://secret@").unwrap();
         assert_eq!(options.address.to_string(), "127.0.0.1:6379");
         assert_eq!(options.credentials.password.as_deref(), Some("secret"));
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_uri_is_refused_18_0() {
+    fn invalid_uri_is_rejected_18_0() {
         for (uri, text) in [
             ("http://x", "Invalid URI scheme\n"),
             ("redis://a%4@x", "Incomplete URI encoding\n"),

@@ -5,15 +5,15 @@
 
 mod extensions;
 
-pub use extensions::takes_extensions;
+pub use extensions::supports_extensions;
 
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use crate::codec::bus::extensions::TAKES_EXTENSIONS;
+use crate::codec::bus::extensions::SUPPORTS_EXTENSIONS;
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, Epoch, HEADER_BYTES, MessageType, Packet};
-use sim_node::wire::section::{Gossip, Section};
+use sim_node::wire::section::{Gossip, GossipSection};
 use sim_store::id::{Endpoint, Ids, NodeId, NodeIx};
 use sim_store::slot::{SLOTS, SlotSet};
 
@@ -202,7 +202,7 @@ impl FieldWriter {
         let paused = if packet.paused { PAUSED } else { 0 };
         let force_ack = if packet.force_ack { FORCE_ACK } else { 0 };
         // Every version that has shard IDs also supports extensions.
-        let takes = packet.gossip.extensions.shard.map_or(0, |_| TAKES_EXTENSIONS);
+        let takes = packet.gossip.extensions.shard.map_or(0, |_| SUPPORTS_EXTENSIONS);
         self.0.extend_from_slice(&[paused | force_ack | takes, 0, 0]);
     }
 
@@ -314,7 +314,7 @@ impl<'a> FieldReader<'a> {
             state_ok,
             paused: mflags & PAUSED != 0,
             force_ack: mflags & FORCE_ACK != 0,
-            gossip: Section::default(),
+            gossip: GossipSection::default(),
             body: Body::Empty,
         };
         Ok((packet, entries, extensions))

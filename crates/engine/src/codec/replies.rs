@@ -203,11 +203,11 @@ fn read_string(
     start: usize,
     length: usize,
 ) -> Result<Option<(Read, usize)>, BadReply> {
-    let Some(behind) = rest[start..].get(length..).and_then(|behind| behind.get(..LINE_END.len()))
+    let Some(terminator) = rest[start..].get(length..).and_then(|terminator| terminator.get(..LINE_END.len()))
     else {
         return Ok(None);
     };
-    if behind != LINE_END {
+    if terminator != LINE_END {
         return Err(BadReply::End);
     }
     let string = Reply::Bulk(rest[start..start + length].to_vec());
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_reply_is_refused_and_said_to_be_so() {
+    fn malformed_replies_are_rejected() {
         assert_eq!(read(b"HTTP/1.1 400 Bad Request\r\n"), Err(BadReply::Type(b'H')));
         assert_eq!(read(b":+1\r\n"), Err(BadReply::Number("+1".to_owned())));
         assert_eq!(read(b"$-2\r\n"), Err(BadReply::Number("-2".to_owned())));
@@ -255,14 +255,14 @@ mod tests {
     }
 
     #[test]
-    fn an_error_that_repeats_a_line_end_stays_one_line() {
+    fn newlines_in_errors_become_spaces() {
         let mut bytes = Vec::new();
         write_reply(&Reply::err("unknown command `a\r\nb`"), &mut bytes);
         assert_eq!(bytes, b"-ERR unknown command `a  b`\r\n");
     }
 
     #[test]
-    fn replies_of_resp3_have_their_own_first_characters() {
+    fn encodes_resp3_types() {
         use resp3::Reply::*;
         let map = Map(vec![Int(1), Set(vec![Nil])]);
         let items =
@@ -274,7 +274,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn replies_survive_the_wire_in_whatever_pieces_they_come(
+        fn replies_round_trip_in_any_chunk_size(
             replies in prop::collection::vec(a_reply(), 0..4),
             piece in 1..40_usize,
         ) {

@@ -79,7 +79,7 @@ impl Requests {
 
     /// Returns the number of buffered bytes, including any partially decoded command.
     #[must_use]
-    pub fn kept_bytes(&self) -> usize {
+    pub fn buffered_bytes(&self) -> usize {
         self.held + self.incoming.rest().len()
     }
 
@@ -151,8 +151,8 @@ impl Requests {
     }
 
     /// Requests more input, or fails if the unterminated line is already too long.
-    fn wait_for_line(&self, endless: ProtocolError) -> Result<bool, ProtocolError> {
-        if self.incoming.rest().len() > LINE_BYTES_MAX { Err(endless) } else { Ok(false) }
+    fn wait_for_line(&self, error: ProtocolError) -> Result<bool, ProtocolError> {
+        if self.incoming.rest().len() > LINE_BYTES_MAX { Err(error) } else { Ok(false) }
     }
 }
 
@@ -181,20 +181,20 @@ mod tests {
     }
 
     #[test]
-    fn a_typed_line_is_a_command_too() {
+    fn parses_inline_commands() {
         let (commands, error) = read(b"PING\r\n\r\n  set k \"a b\"\nget");
         assert_eq!(commands, [args(["PING"]), args(["set", "k", "a b"])]);
         assert_eq!(error, None);
     }
 
     #[test]
-    fn commands_without_words_are_passed_over() {
+    fn empty_commands_are_skipped() {
         assert_eq!(read(b"*0\r\n*-1\r\n*1\r\n$0\r\n\r\n"), (vec![args([""])], None));
     }
 
     #[test]
-    fn a_client_that_speaks_something_else_is_told_what_a_real_server_says() {
-        let said = |bytes: &[u8]| read(bytes).1.map(|error| error.to_string());
+    fn protocol_errors_match_redis() {
+        let error_for = |bytes: &[u8]| read(bytes).1.map(|error| error.to_string());
         for (bytes, text) in [
             (&b"*x\r\n"[..], "invalid multibulk length"),
             (b"*1048577\r\n", "invalid multibulk length"),
@@ -203,10 +203,10 @@ mod tests {
             (b"*1\r\n$536870913\r\n", "invalid bulk length"),
             (b"get \"k\r\n", "unbalanced quotes in request"),
         ] {
-            assert_eq!(said(bytes), Some(format!("Protocol error: {text}")));
+            assert_eq!(error_for(bytes), Some(format!("Protocol error: {text}")));
         }
         let endless =
-            |start: &str| said((start.to_owned() + &"1".repeat(LINE_BYTES_MAX)).as_bytes());
+            |start: &str| error_for((start.to_owned() + &"1".repeat(LINE_BYTES_MAX)).as_bytes());
         assert_eq!(endless("1").unwrap(), "Protocol error: too big inline request");
         assert_eq!(endless("*").unwrap(), "Protocol error: too big mbulk count string");
         assert_eq!(endless("*1\r\n$").unwrap(), "Protocol error: too big bulk count string");
@@ -214,7 +214,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn commands_survive_the_wire_in_whatever_pieces_they_come(
+        fn commands_round_trip_in_any_chunk_size(
             commands in prop::collection::vec(
                 prop::collection::vec(prop::collection::vec(any::<u8>(), 0..20), 1..5),
                 0..5,

@@ -6,9 +6,9 @@
 use std::collections::BTreeSet;
 
 use crate::network::NodeNo;
-use crate::world::observe::{Fault, What};
+use crate::world::observe::{Fault, RecordPayload};
 use sim_node::effect::Notice;
-use sim_node::effect::notice::Order;
+use sim_node::effect::notice::AdminCommand;
 
 /// Which nodes cannot find each other by themselves.
 #[derive(Debug, Default)]
@@ -16,25 +16,25 @@ pub(super) struct Addresses {
     /// The nodes that have not been started since they got a new address.
     moving: BTreeSet<NodeNo>,
     /// The nodes that were so together, in both orders.
-    lost: BTreeSet<(NodeNo, NodeNo)>,
+    mutually_stale: BTreeSet<(NodeNo, NodeNo)>,
     /// The nodes that were told to meet another one since they moved.
     introduced: BTreeSet<NodeNo>,
 }
 
 impl Addresses {
-    pub(super) fn absorb(&mut self, what: &What<'_>) {
+    pub(super) fn absorb(&mut self, what: &RecordPayload<'_>) {
         match *what {
-            What::Fault(&Fault::Move(node, _)) => {
+            RecordPayload::Fault(&Fault::Move(node, _)) => {
                 self.moving.remove(&node);
-                self.lost
+                self.mutually_stale
                     .extend(self.moving.iter().flat_map(|&other| [(node, other), (other, node)]));
                 self.moving.insert(node);
                 self.introduced.remove(&node);
             }
-            What::Started { node, .. } => {
+            RecordPayload::Started { node, .. } => {
                 self.moving.remove(&node);
             }
-            What::Notice { node, notice: Notice::Obeyed(Order::Meet) } => {
+            RecordPayload::Notice { node, notice: Notice::Obeyed(AdminCommand::Meet) } => {
                 self.introduced.insert(node);
             }
             _ => {}
@@ -42,8 +42,8 @@ impl Addresses {
     }
 
     /// Whether neither of two nodes can tell the other one its address.
-    pub(super) fn are_lost(&self, one: NodeNo, other: NodeNo) -> bool {
-        self.lost.contains(&(one, other))
+    pub(super) fn are_mutually_stale(&self, one: NodeNo, other: NodeNo) -> bool {
+        self.mutually_stale.contains(&(one, other))
             && ![one, other].iter().any(|it| self.introduced.contains(it))
     }
 }

@@ -115,7 +115,7 @@ impl Invariant {
     ];
 
     /// What it is called, and what it says.
-    const fn facts(self) -> (&'static str, &'static str) {
+    const fn name_and_description(self) -> (&'static str, &'static str) {
         match self {
             Invariant::OneVotePerEpoch => (
                 "one-vote-per-epoch",
@@ -240,13 +240,13 @@ impl Invariant {
     /// What it is called.
     #[must_use]
     pub const fn name(self) -> &'static str {
-        self.facts().0
+        self.name_and_description().0
     }
 
     /// What it says, for a student.
     #[must_use]
-    pub const fn sentence(self) -> &'static str {
-        self.facts().1
+    pub const fn description(self) -> &'static str {
+        self.name_and_description().1
     }
 
     /// The one of this name.
@@ -291,9 +291,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_list_has_them_in_their_order() {
-        for (place, invariant) in Invariant::ALL.into_iter().enumerate() {
-            assert_eq!(invariant as usize, place);
+    fn all_is_in_declaration_order() {
+        for (index, invariant) in Invariant::ALL.into_iter().enumerate() {
+            assert_eq!(invariant as usize, index);
             assert_eq!(Invariant::named(invariant.name()), Some(invariant));
         }
     }

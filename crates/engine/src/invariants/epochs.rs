@@ -1,10 +1,10 @@
 //! Epochs: they only grow, and what others have heard of them is on the disk (§2.8, §12.2).
 
 use crate::invariants::per_node::PerNode;
-use crate::invariants::{Invariant, InvariantCheck, Report, Scene};
+use crate::invariants::{Invariant, InvariantCheck, Report, EventContext};
 use crate::network::NodeNo;
-use crate::world::observe::{Fault, What};
-use sim_node::effect::notice::{NodeRole, Notice, Order};
+use crate::world::observe::{Fault, RecordPayload};
+use sim_node::effect::notice::{NodeRole, Notice, AdminCommand};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 use sim_store::time::Time;
@@ -15,7 +15,7 @@ pub(super) struct Epochs(PerNode<KnownEpochs>);
 
 /// What a node must not forget.
 #[derive(Debug, Clone, Copy, Default)]
-struct Promises {
+struct DurableEpochs {
     /// Its configEpoch.
     config: Epoch,
     /// The epoch in which it has last voted.
@@ -26,80 +26,80 @@ struct Promises {
 #[derive(Debug, Default)]
 struct KnownEpochs {
     name: Option<NodeIx>,
-    made: Promises,
+    in_memory: DurableEpochs,
     /// What of it is on the disk.
-    kept: Promises,
+    on_disk: DurableEpochs,
     /// What is being synced, and until when.
-    syncing: Option<(Time, Promises)>,
+    syncing: Option<(Time, DurableEpochs)>,
     /// The greatest configEpoch that others have heard of when it was a master.
-    heard: Epoch,
+    announced: Epoch,
     /// The epoch of its last election, if it has not written its nodes.conf since.
     unsaved_election: Option<Epoch>,
 }
 
 impl KnownEpochs {
     /// A process has begun that knows what is on the disk.
-    fn begin(&mut self, name: NodeIx) {
+    fn on_start(&mut self, name: NodeIx) {
         if self.name != Some(name) {
             *self = KnownEpochs { name: Some(name), ..KnownEpochs::default() };
         }
-        self.made = self.kept;
+        self.in_memory = self.on_disk;
         self.syncing = None;
     }
 
     /// What is on the disk now.
-    fn kept(&mut self, now: Time) -> Promises {
+    fn on_disk(&mut self, now: Time) -> DurableEpochs {
         if let Some((end, promises)) = self.syncing
             && end <= now
         {
-            self.kept = promises;
+            self.on_disk = promises;
             self.syncing = None;
         }
-        self.kept
+        self.on_disk
     }
 }
 
 impl InvariantCheck for Epochs {
-    fn record(&mut self, scene: &Scene<'_>, report: &mut Report) {
-        let at = scene.record.at;
-        match scene.record.what {
-            What::Saved { node, fsync, takes } => {
-                let its = self.0.of(node);
-                its.unsaved_election = None;
+    fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
+        let at = ctx.record.at;
+        match ctx.record.what {
+            RecordPayload::Saved { node, fsync, takes } => {
+                let epochs = self.0.of(node);
+                epochs.unsaved_election = None;
                 if fsync {
-                    its.kept(at);
-                    its.syncing = Some((at + takes, its.made));
+                    epochs.on_disk(at);
+                    epochs.syncing = Some((at + takes, epochs.in_memory));
                 }
             }
             // Its next process will find what was synced by now.
-            What::Ended { node, .. } => {
-                let its = self.0.of(node);
-                its.unsaved_election = None;
-                its.kept(at);
+            RecordPayload::Ended { node, .. } => {
+                let epochs = self.0.of(node);
+                epochs.unsaved_election = None;
+                epochs.on_disk(at);
             }
             // The node will find there what it has left behind. That is no breach.
-            What::Fault(&Fault::Restore(node)) => self.0.of(node).heard = Epoch(0),
-            What::Notice { node, notice } => match notice {
-                Notice::Myself(name) => self.0.of(node).begin(name),
-                Notice::CurrentEpoch(epoch) => current_epoch(scene, report, node, epoch),
+            RecordPayload::Fault(&Fault::Restore(node)) => self.0.of(node).announced = Epoch(0),
+            RecordPayload::Notice { node, notice } => match notice {
+                Notice::Myself(name) => self.0.of(node).on_start(name),
+                Notice::CurrentEpoch(epoch) => current_epoch(ctx, report, node, epoch),
                 Notice::ConfigEpoch { of, epoch } => {
-                    if scene.view.node(node).name() == Some(of) {
-                        self.own_epoch(scene, report, node, epoch);
+                    if ctx.view.node(node).name() == Some(of) {
+                        self.own_epoch(ctx, report, node, epoch);
                     } else {
-                        self.known_epoch(scene, report, node, (of, epoch));
+                        self.known_epoch(ctx, report, node, (of, epoch));
                     }
                 }
                 Notice::Election { epoch, .. } => {
                     self.0.of(node).unsaved_election = Some(epoch);
                 }
                 Notice::Vote { to, epoch } => {
-                    self.0.of(node).made.vote = epoch;
-                    self.request_arrived(scene, report, to, epoch);
+                    self.0.of(node).in_memory.vote = epoch;
+                    self.request_arrived(ctx, report, to, epoch);
                 }
                 Notice::VoteReceived { from, epoch, .. } => {
-                    self.vote_arrived(scene, report, from, epoch);
+                    self.vote_arrived(ctx, report, from, epoch);
                 }
-                Notice::AllTold if scene.handled.is_start => self.restarted(scene, report, node),
+                Notice::AllTold if ctx.trigger.is_start => self.restarted(ctx, report, node),
                 _ => {}
             },
             _ => {}
@@ -109,32 +109,32 @@ impl InvariantCheck for Epochs {
 
 /// The greatest epoch that a node has heard of does not fall while it runs. Not all of it is saved
 /// (15.20).
-fn current_epoch(scene: &Scene<'_>, report: &mut Report, node: NodeNo, epoch: Epoch) {
-    if scene.handled.is_start || scene.handled.order == Some(Order::Reset) {
+fn current_epoch(ctx: &EventContext<'_>, report: &mut Report, node: NodeNo, epoch: Epoch) {
+    if ctx.trigger.is_start || ctx.trigger.order == Some(AdminCommand::Reset) {
         return;
     }
-    report.examined(Invariant::OwnEpochsNeverFall);
-    if epoch < scene.epoch_before {
-        let way = "current-epoch-decreased";
-        report.broken(Invariant::OwnEpochsNeverFall, way, scene.record, vec![node]);
+    report.checked(Invariant::OwnEpochsNeverFall);
+    if epoch < ctx.epoch_before {
+        let reason = "current-epoch-decreased";
+        report.add_violation(Invariant::OwnEpochsNeverFall, reason, ctx.record, vec![node]);
     }
 }
 
 impl Epochs {
     /// A node has this configEpoch now.
-    fn own_epoch(&mut self, scene: &Scene<'_>, report: &mut Report, node: NodeNo, epoch: Epoch) {
-        let its = self.0.of(node);
-        its.made.config = epoch;
+    fn own_epoch(&mut self, ctx: &EventContext<'_>, report: &mut Report, node: NodeNo, epoch: Epoch) {
+        let epochs = self.0.of(node);
+        epochs.in_memory.config = epoch;
         // What was found on the disk is there. The epoch of a node that knows no other one is not synced, and no node
         // has heard of it (§9.16).
-        if scene.handled.is_start || scene.view.node(node).known().len() == 0 {
-            its.kept.config = epoch;
+        if ctx.trigger.is_start || ctx.view.node(node).known().len() == 0 {
+            epochs.on_disk.config = epoch;
             return;
         }
-        report.examined(Invariant::OwnEpochsNeverFall);
-        if epoch < scene.epoch_before {
-            let way = "config-epoch-decreased";
-            report.broken(Invariant::OwnEpochsNeverFall, way, scene.record, vec![node]);
+        report.checked(Invariant::OwnEpochsNeverFall);
+        if epoch < ctx.epoch_before {
+            let reason = "config-epoch-decreased";
+            report.add_violation(Invariant::OwnEpochsNeverFall, reason, ctx.record, vec![node]);
         }
     }
 
@@ -142,29 +142,29 @@ impl Epochs {
     /// announces that of its master (§4.2).
     fn known_epoch(
         &mut self,
-        scene: &Scene<'_>,
+        ctx: &EventContext<'_>,
         report: &mut Report,
         node: NodeNo,
         (of, epoch): (NodeIx, Epoch),
     ) {
-        if scene.handled.is_start {
+        if ctx.trigger.is_start {
             return;
         }
-        report.examined(Invariant::KnownEpochsNeverFall);
-        if epoch < scene.epoch_before {
-            let way = "peer-epoch-decreased";
-            report.broken(Invariant::KnownEpochsNeverFall, way, scene.record, vec![node]);
+        report.checked(Invariant::KnownEpochsNeverFall);
+        if epoch < ctx.epoch_before {
+            let reason = "peer-epoch-decreased";
+            report.add_violation(Invariant::KnownEpochsNeverFall, reason, ctx.record, vec![node]);
         }
-        let Some(other) = scene.view.named(of) else { return };
-        let its = self.0.of(other);
-        if its.made.config != epoch || scene.view.node(other).role() != NodeRole::Master {
+        let Some(other) = ctx.view.named(of) else { return };
+        let epochs = self.0.of(other);
+        if epochs.in_memory.config != epoch || ctx.view.node(other).role() != NodeRole::Master {
             return;
         }
-        its.heard = its.heard.max(epoch);
-        report.examined(Invariant::SavedBeforeSaid);
-        if its.kept(scene.record.at).config < epoch {
-            let way = "config-epoch-sent-unsaved";
-            report.broken(Invariant::SavedBeforeSaid, way, scene.record, vec![other]);
+        epochs.announced = epochs.announced.max(epoch);
+        report.checked(Invariant::SavedBeforeSaid);
+        if epochs.on_disk(ctx.record.at).config < epoch {
+            let reason = "config-epoch-sent-unsaved";
+            report.add_violation(Invariant::SavedBeforeSaid, reason, ctx.record, vec![other]);
         }
     }
 
@@ -173,39 +173,39 @@ impl Epochs {
     /// between.
     fn request_arrived(
         &mut self,
-        scene: &Scene<'_>,
+        ctx: &EventContext<'_>,
         report: &mut Report,
         from: NodeIx,
         epoch: Epoch,
     ) {
-        let Some(replica) = scene.view.named(from) else { return };
-        report.examined(Invariant::SavedBeforeSaid);
+        let Some(replica) = ctx.view.named(from) else { return };
+        report.checked(Invariant::SavedBeforeSaid);
         if self.0.of(replica).unsaved_election == Some(epoch) {
-            let way = "vote-request-sent-unsaved";
-            report.broken(Invariant::SavedBeforeSaid, way, scene.record, vec![replica]);
+            let reason = "vote-request-sent-unsaved";
+            report.add_violation(Invariant::SavedBeforeSaid, reason, ctx.record, vec![replica]);
         }
     }
 
     /// A vote has arrived, which must be on the voter's disk (§0.1.2, §8.4.7).
-    fn vote_arrived(&mut self, scene: &Scene<'_>, report: &mut Report, from: NodeIx, epoch: Epoch) {
-        let Some(voter) = scene.view.named(from) else { return };
-        report.examined(Invariant::SavedBeforeSaid);
-        if self.0.of(voter).kept(scene.record.at).vote < epoch {
-            let way = "vote-sent-unsaved";
-            report.broken(Invariant::SavedBeforeSaid, way, scene.record, vec![voter]);
+    fn vote_arrived(&mut self, ctx: &EventContext<'_>, report: &mut Report, from: NodeIx, epoch: Epoch) {
+        let Some(voter) = ctx.view.named(from) else { return };
+        report.checked(Invariant::SavedBeforeSaid);
+        if self.0.of(voter).on_disk(ctx.record.at).vote < epoch {
+            let reason = "vote-sent-unsaved";
+            report.add_violation(Invariant::SavedBeforeSaid, reason, ctx.record, vec![voter]);
         }
     }
 
     /// A process has begun and knows what is on its disk: for a master, that is what others know of it.
-    fn restarted(&mut self, scene: &Scene<'_>, report: &mut Report, node: NodeNo) {
-        let its = self.0.of(node);
-        if its.heard == Epoch(0) || scene.view.node(node).role() != NodeRole::Master {
+    fn restarted(&mut self, ctx: &EventContext<'_>, report: &mut Report, node: NodeNo) {
+        let epochs = self.0.of(node);
+        if epochs.announced == Epoch(0) || ctx.view.node(node).role() != NodeRole::Master {
             return;
         }
-        report.examined(Invariant::OwnEpochsNeverFall);
-        if its.made.config < its.heard {
-            let way = "restarted-with-old-epoch";
-            report.broken(Invariant::OwnEpochsNeverFall, way, scene.record, vec![node]);
+        report.checked(Invariant::OwnEpochsNeverFall);
+        if epochs.in_memory.config < epochs.announced {
+            let reason = "restarted-with-old-epoch";
+            report.add_violation(Invariant::OwnEpochsNeverFall, reason, ctx.record, vec![node]);
         }
     }
 }
@@ -213,7 +213,7 @@ impl Epochs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::tale::Tale;
+    use crate::invariants::mock_cluster::MockCluster;
     use sim_store::time::{Millis, Span};
 
     fn learn(of: u32, epoch: u64) -> Notice {
@@ -229,102 +229,102 @@ mod tests {
         for (notices, expected) in [
             ([learn(0, 2), Notice::CurrentEpoch(Epoch(7))], None),
             ([learn(1, 2), Notice::CurrentEpoch(Epoch(5))], Some(current)),
-            ([Notice::Ordered(Order::Reset), Notice::CurrentEpoch(Epoch(0))], None),
+            ([Notice::Ordered(AdminCommand::Reset), Notice::CurrentEpoch(Epoch(0))], None),
             ([learn(1, 1), learn(0, 1)], Some(own)),
             ([learn(2, 2), learn(0, 1)], Some(known)),
         ] {
-            let mut tale = Tale::new();
-            tale.handle(1, notices);
-            assert_eq!(tale.broken(), Vec::from_iter(expected));
+            let mut mock = MockCluster::new();
+            mock.emit_batch(1, notices);
+            assert_eq!(mock.violations(), Vec::from_iter(expected));
         }
     }
 
     #[test]
-    fn a_node_is_started_with_the_epoch_that_others_have_heard_of() {
-        let way = "restarted-with-old-epoch";
+    fn restart_keeps_announced_epoch() {
+        let reason = "restarted-with-old-epoch";
         let restore = Fault::Restore(NodeNo(1));
         for (is_heard, is_restored, expected) in
-            [(true, false, Some(way)), (false, false, None), (true, true, None)]
+            [(true, false, Some(reason)), (false, false, None), (true, true, None)]
         {
-            let mut tale = Tale::new();
-            tale.tell(1, learn(1, 9));
-            tale.save(1, Span::ZERO);
+            let mut mock = MockCluster::new();
+            mock.emit(1, learn(1, 9));
+            mock.save(1, Span::ZERO);
             if is_heard {
-                tale.tell(2, learn(1, 9));
+                mock.emit(2, learn(1, 9));
             }
-            tale.die(1);
+            mock.exit_process(1);
             if is_restored {
-                tale.fault(&restore);
+                mock.fault(&restore);
             }
             // It finds epoch 2.
-            tale.start(1);
-            let expected = expected.map(|way| (Invariant::OwnEpochsNeverFall, way));
-            assert_eq!(tale.broken(), Vec::from_iter(expected));
+            mock.start(1);
+            let expected = expected.map(|reason| (Invariant::OwnEpochsNeverFall, reason));
+            assert_eq!(mock.violations(), Vec::from_iter(expected));
         }
     }
 
     #[test]
-    fn a_vote_may_arrive_when_its_voter_runs_again() {
+    fn vote_may_arrive_after_voter_restarts() {
         for (is_synced, expected) in
             [(true, None), (false, Some("vote-sent-unsaved"))]
         {
-            let (mut tale, epoch) = (Tale::new(), Epoch(9));
-            tale.tell(1, Notice::Vote { to: NodeIx(5), epoch });
-            tale.save(1, Span::millis(5));
+            let (mut mock, epoch) = (MockCluster::new(), Epoch(9));
+            mock.emit(1, Notice::Vote { to: NodeIx(5), epoch });
+            mock.save(1, Span::millis(5));
             if is_synced {
-                tale.pass(Span::millis(5));
+                mock.advance(Span::millis(5));
             }
-            tale.die(1);
-            tale.begin(1);
-            tale.tell(2, Notice::VoteReceived { from: NodeIx(1), epoch, votes: 1, needed: 2 });
-            let expected = expected.map(|way| (Invariant::SavedBeforeSaid, way));
-            assert_eq!(tale.broken(), Vec::from_iter(expected));
+            mock.exit_process(1);
+            mock.boot(1);
+            mock.emit(2, Notice::VoteReceived { from: NodeIx(1), epoch, votes: 1, needed: 2 });
+            let expected = expected.map(|reason| (Invariant::SavedBeforeSaid, reason));
+            assert_eq!(mock.violations(), Vec::from_iter(expected));
         }
     }
 
     #[test]
-    fn a_request_for_votes_may_leave_right_before_its_epoch_is_saved_0_4() {
-        let way = "vote-request-sent-unsaved";
+    fn vote_request_may_precede_save_0_4() {
+        let reason = "vote-request-sent-unsaved";
         for (saves, dies, expected) in
-            [(true, false, None), (false, true, None), (false, false, Some(way))]
+            [(true, false, None), (false, true, None), (false, false, Some(reason))]
         {
-            let (mut tale, epoch) = (Tale::new(), Epoch(9));
-            tale.tell(4, Notice::Election { epoch, rank: 0, delay: Millis(700), offset: 0 });
+            let (mut mock, epoch) = (MockCluster::new(), Epoch(9));
+            mock.emit(4, Notice::Election { epoch, rank: 0, delay: Millis(700), offset: 0 });
             if saves {
-                tale.save(4, Span::millis(5));
+                mock.save(4, Span::millis(5));
             }
             if dies {
-                tale.die(4);
+                mock.exit_process(4);
             }
-            tale.tell(2, Notice::Vote { to: NodeIx(4), epoch });
-            assert_eq!(tale.ways(Invariant::SavedBeforeSaid), Vec::from_iter(expected));
+            mock.emit(2, Notice::Vote { to: NodeIx(4), epoch });
+            assert_eq!(mock.reasons(Invariant::SavedBeforeSaid), Vec::from_iter(expected));
         }
     }
 
     #[test]
-    fn what_others_have_heard_is_on_the_disk() {
+    fn announced_epochs_are_durable() {
         let epoch = Epoch(9);
         let decided = |by: u32| (by, learn(by, 9), learn(by, 9));
         let voted = Notice::Vote { to: NodeIx(5), epoch };
         let received = Notice::VoteReceived { from: NodeIx(1), epoch, votes: 1, needed: 2 };
         // What one node decides, what another one hears of that, and what is wrong if it was not saved.
-        for ((by, decision, hearing), expected) in [
+        for ((by, decision, observation), expected) in [
             (decided(1), Some("config-epoch-sent-unsaved")),
             ((1, voted, received), Some("vote-sent-unsaved")),
         ] {
             for (is_saved, waits) in [(false, false), (true, false), (true, true)] {
-                let mut tale = Tale::new();
-                tale.tell(by, decision);
+                let mut mock = MockCluster::new();
+                mock.emit(by, decision);
                 if is_saved {
-                    tale.save(by, Span::millis(5));
+                    mock.save(by, Span::millis(5));
                 }
                 if waits {
-                    tale.pass(Span::millis(5));
+                    mock.advance(Span::millis(5));
                 }
-                tale.tell(2, hearing);
+                mock.emit(2, observation);
                 let expected = expected.filter(|_| !waits);
-                let expected = expected.map(|way| (Invariant::SavedBeforeSaid, way));
-                assert_eq!(tale.broken(), Vec::from_iter(expected), "{decision:?}");
+                let expected = expected.map(|reason| (Invariant::SavedBeforeSaid, reason));
+                assert_eq!(mock.violations(), Vec::from_iter(expected), "{decision:?}");
             }
         }
     }

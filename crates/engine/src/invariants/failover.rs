@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::invariants::copies::DataExtent;
-use crate::invariants::rest::CalmChecks;
-use crate::invariants::situation::Situation;
-use crate::invariants::{Aftermath, Invariant, InvariantCheck, Report, Scene};
+use crate::invariants::data_lineage::DataExtent;
+use crate::invariants::quiescent::QuiescentCluster;
+use crate::invariants::fault_state::FaultState;
+use crate::invariants::{ReportContext, Invariant, InvariantCheck, Report, EventContext};
 use crate::network::NodeNo;
 use crate::world::View;
-use crate::world::observe::What;
+use crate::world::observe::RecordPayload;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Denial, NodeRole, Order};
+use sim_node::effect::notice::{Denial, NodeRole, AdminCommand};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 use sim_store::rules::{Rule, Version};
@@ -23,67 +23,67 @@ pub(super) enum Detection {
     InTime,
     /// When the cluster has settled. That a node has failed is announced once. One that was away then finds it by itself, with
     /// what others happen to tell it of a node that is in FAIL for them already (§4.4).
-    AfterTheNews,
+    AfterGossip,
 }
 
 impl InvariantCheck for Detection {
     /// A node is suspected when it has left a ping unanswered for the node timeout, which may be sent half
     /// of one after its last answer (§6.2.1). Reports of that count for two more (§6.4).
-    fn waits_until(&self, situation: &Situation) -> Option<Time> {
+    fn deadline(&self, fault_state: &FaultState) -> Option<Time> {
         match self {
             Detection::InTime => {
-                situation.is_steady().then(|| situation.since + detection(situation))
+                fault_state.is_steady().then(|| fault_state.since + detection(fault_state))
             }
-            Detection::AfterTheNews => situation.settles_at(),
+            Detection::AfterGossip => fault_state.settles_at(),
         }
     }
 
-    fn settled(&self, rest: &CalmChecks<'_>, report: &mut Report) {
-        for (node, its) in rest.clusters.iter().flat_map(|cluster| rest.members(cluster)) {
-            for other in its.known() {
-                let Some(dead) = rest.view.named(other) else { continue };
-                if reaches(rest.view, rest.situation, node, other) {
+    fn check_quiescent(&self, quiescent: &QuiescentCluster<'_>, report: &mut Report) {
+        for (node, node_view) in quiescent.clusters.iter().flat_map(|cluster| quiescent.members(cluster)) {
+            for other in node_view.known() {
+                let Some(dead) = quiescent.view.named(other) else { continue };
+                if reaches(quiescent.view, quiescent.fault_state, node, other) {
                     continue;
                 }
                 // In a manual failover the master pings its replica at each cron, and each ping begins the timeout anew (§8.5.2).
                 let is_late = |master| {
                     matches!(self, Detection::InTime)
-                        && rest.node(dead).role() == NodeRole::Replica(Some(master))
-                        && rest.situation.was_helped_since(dead)
+                        && quiescent.node(dead).role() == NodeRole::Replica(Some(master))
+                        && quiescent.fault_state.had_manual_failover(dead)
                 };
                 let can_agree = |master| {
                     master != other
                         && !is_late(master)
-                        && rest.electorate.owns_slots(master)
-                        && reaches(rest.view, rest.situation, node, master)
-                        && lacks(rest.view, rest.situation, master, other)
+                        && quiescent.electorate.owns_slots(master)
+                        && reaches(quiescent.view, quiescent.fault_state, node, master)
+                        && cannot_reach(quiescent.view, quiescent.fault_state, master, other)
                 };
-                let news = match its.suspects(other) {
-                    true => NewsOfFailure::of(rest, other),
-                    false => NewsOfFailure::Comes,
+                let propagation = match node_view.suspects(other) {
+                    true => FailPropagation::of(quiescent, other),
+                    false => FailPropagation::Broadcast,
                 };
                 let is_due = match self {
-                    Detection::InTime => news == NewsOfFailure::Comes,
-                    Detection::AfterTheNews => news == NewsOfFailure::ComesByGossip,
+                    Detection::InTime => propagation == FailPropagation::Broadcast,
+                    Detection::AfterGossip => propagation == FailPropagation::Gossip,
                 };
                 if !is_due
-                    || rest.is_astray(node)
-                    || !rest.electorate.are_most_for(rest.view, node, can_agree)
-                    || rest.dealt.counts_a_dead_master(rest.view, its)
+                    || quiescent.has_stale_addresses(node)
+                    || !quiescent.electorate.is_majority_for(quiescent.view, node, can_agree)
+                    || quiescent.slot_commands.counts_a_dead_master(quiescent.view, node_view)
                 {
                     continue;
                 }
-                report.examined(Invariant::DeadNodesAreDetected);
-                if !its.holds_failed(other) {
-                    let masters = rest.electorate.members(rest.view, node);
+                report.checked(Invariant::DeadNodesAreDetected);
+                if !node_view.marks_failed(other) {
+                    let masters = quiescent.electorate.members(quiescent.view, node);
                     let agreeing = masters.filter(|&master| can_agree(master)).count();
-                    let way = match its.suspects(other) {
+                    let reason = match node_view.suspects(other) {
                         false => "never-pfail",
                         // A failure is decided only when a report of a master arrives (§6.3.1).
                         true if agreeing == 1 => "pfail-with-single-master",
                         true => "stuck-in-pfail",
                     };
-                    report.missed(Invariant::DeadNodesAreDetected, way, rest.at, vec![dead, node]);
+                    report.add_missed_deadline(Invariant::DeadNodesAreDetected, reason, quiescent.at, vec![dead, node]);
                 }
             }
         }
@@ -92,39 +92,39 @@ impl InvariantCheck for Detection {
 
 /// How a node that suspects another one hears that this one has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum NewsOfFailure {
+enum FailPropagation {
     /// It will be announced.
-    Comes,
+    Broadcast,
     /// It was announced, and masters mention it now and then.
-    ComesByGossip,
+    Gossip,
     /// It was announced, and a node without slots is mentioned by chance, or never.
-    IsOver,
+    Unlikely,
 }
 
-impl NewsOfFailure {
-    fn of(rest: &CalmChecks<'_>, dead: NodeIx) -> NewsOfFailure {
-        let others = || rest.clusters.iter().flatten().map(|&node| rest.node(node));
-        if !others().any(|its| its.holds_failed(dead)) {
-            NewsOfFailure::Comes
-        } else if others().any(|its| its.owns_slots(dead)) {
-            NewsOfFailure::ComesByGossip
+impl FailPropagation {
+    fn of(quiescent: &QuiescentCluster<'_>, dead: NodeIx) -> FailPropagation {
+        let others = || quiescent.clusters.iter().flatten().map(|&node| quiescent.node(node));
+        if !others().any(|node_view| node_view.marks_failed(dead)) {
+            FailPropagation::Broadcast
+        } else if others().any(|node_view| node_view.owns_slots(dead)) {
+            FailPropagation::Gossip
         } else {
-            NewsOfFailure::IsOver
+            FailPropagation::Unlikely
         }
     }
 }
 
 /// Whether a node can talk to the node of this name, which may be itself.
-fn reaches(view: &View, situation: &Situation, node: NodeNo, name: NodeIx) -> bool {
+fn reaches(view: &View, fault_state: &FaultState, node: NodeNo, name: NodeIx) -> bool {
     view.named(name).is_some_and(|other| {
-        view.node(other).answers() && (node == other || situation.can_talk(node, other))
+        view.node(other).is_responsive() && (node == other || fault_state.can_talk(node, other))
     })
 }
 
 /// Whether a master knows another node and cannot talk to it.
-fn lacks(view: &View, situation: &Situation, master: NodeIx, other: NodeIx) -> bool {
+fn cannot_reach(view: &View, fault_state: &FaultState, master: NodeIx, other: NodeIx) -> bool {
     view.named(master).is_some_and(|master| {
-        view.node(master).knows(other) && !reaches(view, situation, master, other)
+        view.node(master).knows(other) && !reaches(view, fault_state, master, other)
     })
 }
 
@@ -142,20 +142,20 @@ pub(super) struct Failovers {
     /// The last such epoch after which a master has taken a greater one without votes (§2.8).
     outbid: Option<Epoch>,
     /// By replica, when it was last told to be elected.
-    ordered: BTreeMap<NodeNo, Time>,
+    failover_requested: BTreeMap<NodeNo, Time>,
     /// The nodes that others have forgotten before they knew that they own slots, and these others. They do not notice that such a
     /// node is a master, nor that it has failed (§2.9).
-    outcasts: BTreeSet<(NodeIx, NodeNo)>,
+    forgotten: BTreeSet<(NodeIx, NodeNo)>,
     /// The replicas that cannot talk to their master, and since when.
-    apart: BTreeMap<NodeNo, (NodeIx, Time)>,
+    disconnected: BTreeMap<NodeNo, (NodeIx, Time)>,
 }
 
 /// An election in which a replica was to ask for votes.
 #[derive(Debug, Clone, Copy)]
 struct Candidacy {
-    asks: Time,
+    requests_at: Time,
     /// Whether it was told to, and has not won.
-    is_order_in_vain: bool,
+    is_failed_manual: bool,
 }
 
 /// The place of a master that is gone.
@@ -163,7 +163,7 @@ struct Candidacy {
 struct Vacancy {
     /// The replicas that have the data of the shard, and until when they got all of them. If that is long ago, a
     /// replica may not take over (§8.2.2).
-    heirs: BTreeMap<NodeNo, Time>,
+    candidates: BTreeMap<NodeNo, Time>,
     /// Whether one of them knows that the master has failed.
     is_known: bool,
     /// When one of them must have taken over, if the cluster is left alone until then.
@@ -181,135 +181,135 @@ struct Vacancy {
 }
 
 /// How long an election takes after the delay of the replica: two crons, and the votes.
-const VOTES: Span = Span::secs(1);
+const VOTE_TIME: Span = Span::secs(1);
 
 /// How long it takes until a replica hears that its master has failed (§6.2.1, §6.4).
-fn detection(situation: &Situation) -> Span {
-    situation.node_timeout().times(7).half() + situation.one_way_delay() + Span::secs(2)
+fn detection(fault_state: &FaultState) -> Span {
+    fault_state.node_timeout().times(7).half() + fault_state.one_way_delay() + Span::secs(2)
 }
 
 /// How many elections in a row may be lost because two replicas have asked at the same time.
-const SPLITS: u32 = 2;
+const MAX_SPLIT_ROUNDS: u32 = 2;
 
 /// When a lost election is repeated.
-fn retry(situation: &Situation) -> Span {
-    situation.timing().election_retry().span()
+fn retry(fault_state: &FaultState) -> Span {
+    fault_state.timing().election_retry().span()
 }
 
 impl InvariantCheck for Failovers {
-    fn record(&mut self, scene: &Scene<'_>, report: &mut Report) {
-        self.judge(scene.record.at, report);
-        if scene.interferes {
-            self.look_who_is_gone(scene);
-        } else if scene.masters_changed {
+    fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
+        self.check_deadlines(ctx.record.at, report);
+        if ctx.is_disturbance {
+            self.refresh_vacancies(ctx);
+        } else if ctx.masters_changed {
             // Of other masters those that a replica reaches may be no majority.
             self.vacant.retain(|&master, vacancy| {
-                let mut heirs = vacancy.heirs.keys();
-                heirs.any(|&heir| can_be_elected(scene, &self.outcasts, heir, master))
+                let mut candidates = vacancy.candidates.keys();
+                candidates.any(|&candidate| can_be_elected(ctx, &self.forgotten, candidate, master))
             });
         }
-        match scene.record.what {
-            What::Notice { node, notice } => self.notice(scene, node, notice, report),
+        match ctx.record.what {
+            RecordPayload::Notice { node, notice } => self.notice(ctx, node, notice, report),
             // What it was told of before does not count any more (§8.2.2).
-            What::Started { node, .. } => {
+            RecordPayload::Started { node, .. } => {
                 self.candidates.remove(&node);
-                self.of_heir(node, |vacancy| {
-                    vacancy.heirs.remove(&node);
+                self.update_vacancies_of(node, |vacancy| {
+                    vacancy.candidates.remove(&node);
                 });
             }
             _ => {}
         }
     }
 
-    fn awaits_something(&self) -> bool {
+    fn has_pending_deadline(&self) -> bool {
         self.vacant.values().any(|vacancy| vacancy.due.is_some())
     }
 
-    fn look(&mut self, aftermath: &Aftermath<'_>, report: &mut Report) {
-        self.judge(aftermath.now, report);
+    fn finish(&mut self, ctx: &ReportContext<'_>, report: &mut Report) {
+        self.check_deadlines(ctx.now, report);
     }
 }
 
 impl Failovers {
     /// Says of which masters it was high time that they were replaced.
-    fn judge(&mut self, now: Time, report: &mut Report) {
+    fn check_deadlines(&mut self, now: Time, report: &mut Report) {
         for vacancy in self.vacant.values_mut() {
             let Some(due) = vacancy.due.filter(|&due| due < now) else { continue };
             vacancy.due = None;
-            let (way, nodes) = (vacancy.obstacle(), vacancy.heirs.keys().copied().collect());
-            report.examined(Invariant::ShardsGetNewMasters);
-            report.missed(Invariant::ShardsGetNewMasters, way, due, nodes);
+            let (reason, nodes) = (vacancy.failure_reason(), vacancy.candidates.keys().copied().collect());
+            report.checked(Invariant::ShardsGetNewMasters);
+            report.add_missed_deadline(Invariant::ShardsGetNewMasters, reason, due, nodes);
         }
     }
 
-    fn of_heir(&mut self, node: NodeNo, note: impl Fn(&mut Vacancy)) {
-        self.vacant.values_mut().filter(|vacancy| vacancy.heirs.contains_key(&node)).for_each(note);
+    fn update_vacancies_of(&mut self, node: NodeNo, note: impl Fn(&mut Vacancy)) {
+        self.vacant.values_mut().filter(|vacancy| vacancy.candidates.contains_key(&node)).for_each(note);
     }
 
     fn taken_over(&mut self, master: NodeIx, report: &mut Report) {
         self.replaced.insert(master);
         if self.vacant.remove(&master).is_some() {
-            report.examined(Invariant::ShardsGetNewMasters);
+            report.checked(Invariant::ShardsGetNewMasters);
         }
     }
 
-    fn notice(&mut self, scene: &Scene<'_>, node: NodeNo, notice: Notice, report: &mut Report) {
+    fn notice(&mut self, ctx: &EventContext<'_>, node: NodeNo, notice: Notice, report: &mut Report) {
         match notice {
             Notice::Fail { about, .. } => {
                 if let Some(vacancy) = self.vacant.get_mut(&about)
-                    && scene.situation.is_steady()
-                    && vacancy.heirs.contains_key(&node)
+                    && ctx.fault_state.is_steady()
+                    && vacancy.candidates.contains_key(&node)
                     && !std::mem::replace(&mut vacancy.is_known, true)
                 {
-                    vacancy.expect(scene, about, Span::ZERO, &self.candidates);
+                    vacancy.set_deadline(ctx, about, Span::ZERO, &self.candidates);
                 }
             }
             Notice::Promoted { over, .. } => {
                 self.taken_over(over, report);
-                if let Some(name) = scene.view.node(node).name() {
+                if let Some(name) = ctx.view.node(node).name() {
                     self.replaced.remove(&name);
                 }
                 if let Some(candidacy) = self.candidates.get_mut(&node) {
-                    candidacy.is_order_in_vain = false;
+                    candidacy.is_failed_manual = false;
                 }
             }
-            Notice::Ordered(Order::FailOver | Order::ForceFailOver) => {
-                self.ordered.insert(node, scene.record.at);
+            Notice::Ordered(AdminCommand::FailOver | AdminCommand::ForceFailOver) => {
+                self.failover_requested.insert(node, ctx.record.at);
             }
-            Notice::Forgotten(other) if !scene.view.node(node).owns_slots(other) => {
-                self.outcasts.insert((other, node));
+            Notice::Forgotten(other) if !ctx.view.node(node).owns_slots(other) => {
+                self.forgotten.insert((other, node));
             }
             Notice::Known(other) => {
-                self.outcasts.remove(&(other, node));
+                self.forgotten.remove(&(other, node));
             }
             Notice::Candidate { delay, .. } => {
-                let at = scene.record.at;
-                let order = scene.view.node(node).timing().manual_failover().span();
-                let told = self.ordered.get(&node);
-                let is_order_in_vain = told.is_some_and(|&told| at.since(told) < order);
-                let candidacy = Candidacy { asks: at + delay.span(), is_order_in_vain };
+                let at = ctx.record.at;
+                let order = ctx.view.node(node).timing().manual_failover().span();
+                let requested_at = self.failover_requested.get(&node);
+                let is_failed_manual = requested_at.is_some_and(|&requested_at| at.since(requested_at) < order);
+                let candidacy = Candidacy { requests_at: at + delay.span(), is_failed_manual };
                 self.candidates.insert(node, candidacy);
             }
             Notice::Election { epoch, .. } => {
                 self.newest_request = self.newest_request.max(epoch);
-                self.of_heir(node, |vacancy| vacancy.has_asked = true);
+                self.update_vacancies_of(node, |vacancy| vacancy.has_asked = true);
                 // A replica that lacks the data of the shard asks, too.
-                if let NodeRole::Replica(Some(master)) = scene.view.node(node).role()
+                if let NodeRole::Replica(Some(master)) = ctx.view.node(node).role()
                     && let Some(vacancy) = self.vacant.get_mut(&master)
                 {
                     vacancy.requests.insert(node, epoch);
                 }
             }
             Notice::ConfigEpoch { of, epoch }
-                if epoch > self.newest_request && scene.view.node(node).name() == Some(of) =>
+                if epoch > self.newest_request && ctx.view.node(node).name() == Some(of) =>
             {
                 self.outbid = Some(self.newest_request);
             }
-            Notice::DataTooOld { .. } => self.of_heir(node, |vacancy| vacancy.is_too_old = true),
+            Notice::DataTooOld { .. } => self.update_vacancies_of(node, |vacancy| vacancy.is_too_old = true),
             Notice::VoteRefused { to, epoch, why } => {
-                if let Some(heir) = scene.view.named(to) {
-                    let voter = scene.view.node(node).settings().version;
-                    self.refused(scene, heir, epoch, why, voter);
+                if let Some(candidate) = ctx.view.named(to) {
+                    let voter = ctx.view.node(node).settings().version;
+                    self.refused(ctx, candidate, epoch, why, voter);
                 }
             }
             _ => {}
@@ -318,8 +318,8 @@ impl Failovers {
 
     fn refused(
         &mut self,
-        scene: &Scene<'_>,
-        heir: NodeNo,
+        ctx: &EventContext<'_>,
+        candidate: NodeNo,
         epoch: Epoch,
         why: Denial,
         voter: Version,
@@ -333,89 +333,89 @@ impl Failovers {
             // The news of a failure is sent once. A node whose connections are just made anew after a fault (§3.7) has to
             // hear it from gossip.
             Denial::MasterUp => {
-                let reconnects = scene.situation.node_timeout();
-                scene.record.at.since(scene.situation.since) < reconnects
+                let reconnects = ctx.fault_state.node_timeout();
+                ctx.record.at.since(ctx.fault_state.since) < reconnects
             }
             _ => false,
         };
-        let own = self.vacant.iter_mut().filter(|(_, vacancy)| vacancy.heirs.contains_key(&heir));
+        let own = self.vacant.iter_mut().filter(|(_, vacancy)| vacancy.candidates.contains_key(&candidate));
         for (&master, vacancy) in own {
             vacancy.refused = Some(why);
             if is_split {
-                vacancy.lose_round(scene, master, epoch, &self.candidates);
+                vacancy.lose_round(ctx, master, epoch, &self.candidates);
             }
         }
     }
 
     /// The cluster was disturbed: other masters may be gone now, and the time for replacing them begins anew.
-    fn look_who_is_gone(&mut self, scene: &Scene<'_>) {
-        let Scene { view, situation, .. } = *scene;
-        let replicas = view.nodes().filter_map(|(node, its)| match its.role() {
-            NodeRole::Replica(Some(master)) if its.answers() => Some((node, master)),
+    fn refresh_vacancies(&mut self, ctx: &EventContext<'_>) {
+        let EventContext { view, fault_state, .. } = *ctx;
+        let replicas = view.nodes().filter_map(|(node, node_view)| match node_view.role() {
+            NodeRole::Replica(Some(master)) if node_view.is_responsive() => Some((node, master)),
             _ => None,
         });
-        let apart = replicas.filter(|&(node, master)| !reaches(view, situation, node, master));
-        let since = |node, master| match self.apart.get(&node) {
+        let disconnected = replicas.filter(|&(node, master)| !reaches(view, fault_state, node, master));
+        let since = |node, master| match self.disconnected.get(&node) {
             Some(&(before, since)) if before == master => since,
-            _ => scene.record.at,
+            _ => ctx.record.at,
         };
-        self.apart = apart.map(|(node, master)| (node, (master, since(node, master)))).collect();
-        if !situation.is_steady() {
+        self.disconnected = disconnected.map(|(node, master)| (node, (master, since(node, master)))).collect();
+        if !fault_state.is_steady() {
             // What comes of this cannot be foretold.
             self.vacant.values_mut().for_each(|vacancy| vacancy.due = None);
             return;
         }
         let mut before = std::mem::take(&mut self.vacant);
-        for (&node, &(master, since)) in &self.apart {
+        for (&node, &(master, since)) in &self.disconnected {
             let may_take_over = !self.replaced.contains(&master)
                 && !view.node(node).settings().replica_no_failover
-                && scene.electorate.owns_slots(master)
-                && can_be_elected(scene, &self.outcasts, node, master);
-            if let Some(extent) = extent(scene, node, master, since)
+                && ctx.electorate.owns_slots(master)
+                && can_be_elected(ctx, &self.forgotten, node, master);
+            if let Some(extent) = extent(ctx, node, master, since)
                 && may_take_over
             {
-                self.vacant.entry(master).or_default().heirs.insert(node, extent);
+                self.vacant.entry(master).or_default().candidates.insert(node, extent);
             }
         }
         for (master, vacancy) in &mut self.vacant {
             if let Some(known) = before.remove(master) {
-                let heirs = std::mem::take(&mut vacancy.heirs);
-                *vacancy = Vacancy { heirs, due: None, ..known };
+                let candidates = std::mem::take(&mut vacancy.candidates);
+                *vacancy = Vacancy { candidates, due: None, ..known };
             }
             let later = match vacancy.is_known {
-                true => retry(scene.situation),
-                false => detection(scene.situation),
+                true => retry(ctx.fault_state),
+                false => detection(ctx.fault_state),
             };
-            vacancy.expect(scene, *master, later, &self.candidates);
+            vacancy.set_deadline(ctx, *master, later, &self.candidates);
         }
     }
 }
 
 /// Until when a replica got all data of its shard, if it has ever had them since its start: those of its master, which
 /// it cannot reach since some time, or its own, if it was the master before.
-fn extent(scene: &Scene<'_>, node: NodeNo, master: NodeIx, since: Time) -> Option<Time> {
-    let master = scene.view.named(master);
-    let is_same = |master| scene.copies.of(node) == scene.copies.of(master);
-    let until = match scene.copies.extent(node) {
+fn extent(ctx: &EventContext<'_>, node: NodeNo, master: NodeIx, since: Time) -> Option<Time> {
+    let master = ctx.view.named(master);
+    let is_same = |master| ctx.lineage.of(node) == ctx.lineage.of(master);
+    let until = match ctx.lineage.extent(node) {
         DataExtent::Unknown => return None,
         DataExtent::Present => since,
-        DataExtent::Until(broke_off) => broke_off.min(since),
+        DataExtent::Until(link_lost) => link_lost.min(since),
     };
     master.is_none_or(is_same).then_some(until)
 }
 
 /// Whether most masters can find that the master of a replica has failed, and vote for the replica.
 fn can_be_elected(
-    scene: &Scene<'_>,
-    outcasts: &BTreeSet<(NodeIx, NodeNo)>,
+    ctx: &EventContext<'_>,
+    forgotten: &BTreeSet<(NodeIx, NodeNo)>,
     replica: NodeNo,
     over: NodeIx,
 ) -> bool {
-    let Scene { view, situation, electorate, .. } = *scene;
+    let EventContext { view, fault_state, electorate, .. } = *ctx;
     // That a master has forgotten the dead one is no excuse, if that was a master then.
-    let lacks = |master| {
+    let cannot_reach = |master| {
         view.named(master).is_some_and(|master| {
-            !reaches(view, situation, master, over) && !outcasts.contains(&(over, master))
+            !reaches(view, fault_state, master, over) && !forgotten.contains(&(over, master))
         })
     };
     // A replica that was taken out of the cluster gets no votes.
@@ -423,91 +423,91 @@ fn can_be_elected(
     let knows = |master| {
         view.named(master).zip(name).is_none_or(|(master, name)| view.node(master).knows(name))
     };
-    let was_misinformed = |node| scene.dealt.counts_a_dead_master(view, view.node(node));
+    let has_stale_owner = |node| ctx.slot_commands.counts_a_dead_master(view, view.node(node));
     let can_vote = |&master: &NodeIx| {
-        reaches(view, situation, replica, master)
-            && lacks(master)
+        reaches(view, fault_state, replica, master)
+            && cannot_reach(master)
             && knows(master)
             && electorate.has_vote(view, master)
-            && !view.named(master).is_some_and(was_misinformed)
+            && !view.named(master).is_some_and(has_stale_owner)
     };
-    if was_misinformed(replica) {
+    if has_stale_owner(replica) {
         return false;
     }
     let voters: Vec<NodeIx> = electorate.members(view, replica).filter(can_vote).collect();
     // They have to tell each other. A node that was told to forget another one ignores what that says (§5.1).
     let listens = |node, other| {
-        let its = view.node(node);
-        !situation.is_forgotten(other) || its.name() == Some(other) || its.knows(other)
+        let node_view = view.node(node);
+        !fault_state.is_forgotten(other) || node_view.name() == Some(other) || node_view.knows(other)
     };
     let is_heard = |master: NodeIx| {
         let number = view.named(master);
         let hears = |other| {
             number.is_some_and(|number| {
-                reaches(view, situation, number, other) && listens(number, other)
+                reaches(view, fault_state, number, other) && listens(number, other)
             })
         };
         voters.contains(&master) && voters.iter().all(|&other| hears(other))
     };
     // While the network is cut, the other side cannot know of masters that an administrator has made.
-    match situation.is_cut() {
-        true => electorate.are_most_for(view, replica, is_heard),
-        false => electorate.will_be_most(view, replica, is_heard),
+    match fault_state.is_cut() {
+        true => electorate.is_majority_for(view, replica, is_heard),
+        false => electorate.is_current_majority(view, replica, is_heard),
     }
 }
 
 impl Vacancy {
     /// The failure is known: from now on a replica should take over soon, this much later than usual, if the data are
     /// not too old by then. One that an administrator had asked for votes in vain has to wait before it asks again (§8.2.4).
-    fn expect(
+    fn set_deadline(
         &mut self,
-        scene: &Scene<'_>,
+        ctx: &EventContext<'_>,
         master: NodeIx,
         later: Span,
         candidates: &BTreeMap<NodeNo, Candidacy>,
     ) {
-        let (at, retry) = (scene.record.at, retry(scene.situation));
+        let (at, retry) = (ctx.record.at, retry(ctx.fault_state));
         let must_wait =
-            |heir| candidates.get(heir).is_some_and(|last: &Candidacy| last.asks + retry > at);
-        self.is_early = self.heirs.keys().any(must_wait);
-        let may_ask = |heir| {
-            let last = candidates.get(heir).filter(|last| last.is_order_in_vain);
-            last.map_or(at, |last| last.asks + retry)
+            |candidate| candidates.get(candidate).is_some_and(|last: &Candidacy| last.requests_at + retry > at);
+        self.is_early = self.candidates.keys().any(must_wait);
+        let may_ask = |candidate| {
+            let last = candidates.get(candidate).filter(|last| last.is_failed_manual);
+            last.map_or(at, |last| last.requests_at + retry)
         };
-        let first = self.heirs.keys().map(may_ask).min().unwrap_or(at);
-        let siblings = scene.view.nodes().map(|(_, its)| its.role());
+        let first = self.candidates.keys().map(may_ask).min().unwrap_or(at);
+        let siblings = ctx.view.nodes().map(|(_, node_view)| node_view.role());
         let siblings = siblings.filter(|&role| role == NodeRole::Replica(Some(master))).count();
-        let timing = scene.situation.timing();
+        let timing = ctx.fault_state.timing();
         let delay = timing.election_delay() + timing.election_jitter();
         let delay = delay + timing.rank_delay().times(siblings as i64);
         let delay = delay + timing.empty_replica_delay();
-        let due = (at + later).max(first) + delay.span() + VOTES;
-        let is_in_time = |(&heir, &until): (&NodeNo, &Time)| {
-            let settings = scene.view.node(heir).settings();
+        let due = (at + later).max(first) + delay.span() + VOTE_TIME;
+        let is_in_time = |(&candidate, &until): (&NodeNo, &Time)| {
+            let settings = ctx.view.node(candidate).settings();
             let factor = settings.replica_validity_factor.unsigned_abs();
             let timeout = settings.node_timeout.span();
             factor == 0 || due < until + timeout.times(factor + 1)
         };
-        self.due = self.heirs.iter().any(is_in_time).then_some(due);
+        self.due = self.candidates.iter().any(is_in_time).then_some(due);
     }
 
     /// An election is lost that may be won when it is repeated. Those of several replicas at about the same time are one round.
     fn lose_round(
         &mut self,
-        scene: &Scene<'_>,
+        ctx: &EventContext<'_>,
         master: NodeIx,
         epoch: Epoch,
         candidates: &BTreeMap<NodeNo, Candidacy>,
     ) {
-        let (at, retry) = (scene.record.at, retry(scene.situation));
+        let (at, retry) = (ctx.record.at, retry(ctx.fault_state));
         let round = self.split.filter(|&(_, begin)| at.since(begin) < retry.half());
         let is_counted = self.split.is_some_and(|(last, _)| last == epoch);
-        if is_counted || round.is_none() && self.splits == SPLITS {
+        if is_counted || round.is_none() && self.splits == MAX_SPLIT_ROUNDS {
             return;
         }
         self.splits += u32::from(round.is_none());
         self.split = Some((epoch, round.map_or(at, |(_, begin)| begin)));
-        self.expect(scene, master, retry, candidates);
+        self.set_deadline(ctx, master, retry, candidates);
     }
 
     /// Whether two replicas have last asked in the same epoch.
@@ -517,7 +517,7 @@ impl Vacancy {
     }
 
     /// What has kept all replicas from taking over.
-    fn obstacle(&self) -> &'static str {
+    fn failure_reason(&self) -> &'static str {
         match self.refused {
             _ if self.is_too_old => "replica-data-too-old",
             _ if !self.has_asked && !self.is_known => {
@@ -525,7 +525,7 @@ impl Vacancy {
             }
             _ if !self.has_asked && self.is_early => "election-retry-pending",
             _ if !self.has_asked => "no-election",
-            Some(Denial::AlreadyVoted) if self.splits == SPLITS && self.is_split() => {
+            Some(Denial::AlreadyVoted) if self.splits == MAX_SPLIT_ROUNDS && self.is_split() => {
                 "repeated-split-vote"
             }
             None => "no-votes",

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::invariants::per_node::PerNode;
-use crate::invariants::{Invariant, InvariantCheck, Report, Scene};
+use crate::invariants::{Invariant, InvariantCheck, Report, EventContext};
 use crate::network::NodeNo;
-use crate::world::observe::{Fault, What};
-use sim_node::effect::notice::{Notice, Order};
+use crate::world::observe::{Fault, RecordPayload};
+use sim_node::effect::notice::{Notice, AdminCommand};
 use sim_store::id::NodeIx;
 use sim_store::rules::Rule;
 use sim_store::time::{Span, Time};
@@ -17,17 +17,17 @@ use sim_store::time::{Span, Time};
 pub(super) struct Membership {
     clusters: Clusters,
     /// Temporary names of nodes that are being met, and whether by order.
-    strangers: BTreeMap<NodeIx, bool>,
+    handshakes: BTreeMap<NodeIx, bool>,
     /// The nodes that were ever told to meet another one.
-    greeters: BTreeSet<NodeNo>,
+    meet_senders: BTreeSet<NodeNo>,
     /// The names that these nodes had then: a reset gives them another one, perhaps before they are known (§9.21).
-    greeting: BTreeSet<NodeIx>,
+    meet_sender_ids: BTreeSet<NodeIx>,
     /// The nodes that have got another address since such an order. It may be the address of a node that is being met.
     moved: BTreeSet<NodeNo>,
     /// Whether a node that is being met tells its name now, and whether it is met by order.
     introduced: PerNode<Option<bool>>,
     /// Whether a node handles a MEET now, and believes what that tells of others.
-    is_greeted: PerNode<bool>,
+    is_handling_meet: PerNode<bool>,
     /// Until when a node has to keep another one out.
     forgotten: BTreeMap<(NodeNo, NodeIx), Time>,
     /// When a process was started.
@@ -35,58 +35,58 @@ pub(super) struct Membership {
 }
 
 /// How long a node keeps a forgotten one out (§2.9).
-fn kept_out(scene: &Scene<'_>, node: NodeNo) -> Span {
-    scene.view.node(node).timing().blacklist().span()
+fn blacklist_ttl(ctx: &EventContext<'_>, node: NodeNo) -> Span {
+    ctx.view.node(node).timing().blacklist().span()
 }
 
 /// Whether a node sends MEET without an order to nodes that have forgotten it.
-fn introduces_itself(scene: &Scene<'_>, node: NodeNo) -> bool {
-    scene.view.node(node).settings().version.has(Rule::MeetingsAreRepeated)
+fn introduces_itself(ctx: &EventContext<'_>, node: NodeNo) -> bool {
+    ctx.view.node(node).settings().version.has(Rule::MeetingsAreRepeated)
 }
 
 impl InvariantCheck for Membership {
-    fn record(&mut self, scene: &Scene<'_>, report: &mut Report) {
-        let at = scene.record.at;
-        match scene.record.what {
-            What::Started { node, .. } => *self.started.of(node) = at,
+    fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
+        let at = ctx.record.at;
+        match ctx.record.what {
+            RecordPayload::Started { node, .. } => *self.started.of(node) = at,
             // It has not answered yet that it forgets the other one, nor saved it.
-            What::Ended { node, .. } => {
-                let now = at + kept_out(scene, node);
+            RecordPayload::Ended { node, .. } => {
+                let now = at + blacklist_ttl(ctx, node);
                 self.forgotten.retain(|&(by, _), until| by != node || *until != now);
             }
-            What::Fault(&Fault::Move(node, _)) if !self.greeters.is_empty() => {
+            RecordPayload::Fault(&Fault::Move(node, _)) if !self.meet_senders.is_empty() => {
                 self.moved.insert(node);
             }
             // How long a minute is for it cannot be told any more.
-            What::Fault(
+            RecordPayload::Fault(
                 &(Fault::Clock(node, _) | Fault::ClockJump(node, _) | Fault::Drift(node, _)),
             ) => {
                 self.forgotten.retain(|&(by, _), _| by != node);
             }
-            What::Notice { node, notice } => match notice {
+            RecordPayload::Notice { node, notice } => match notice {
                 Notice::Stranger(name) => {
-                    let by_order = scene.handled.order == Some(Order::Meet);
-                    self.strangers.insert(name, by_order);
-                    if by_order {
-                        self.greeters.insert(node);
-                        self.greeting.extend(scene.view.node(node).name());
+                    let by_command = ctx.trigger.order == Some(AdminCommand::Meet);
+                    self.handshakes.insert(name, by_command);
+                    if by_command {
+                        self.meet_senders.insert(node);
+                        self.meet_sender_ids.extend(ctx.view.node(node).name());
                     } else {
-                        let version = scene.view.node(node).settings().version;
-                        *self.is_greeted.of(node) = version.has(Rule::MeetingsIntroduceOthers);
+                        let version = ctx.view.node(node).settings().version;
+                        *self.is_handling_meet.of(node) = version.has(Rule::MeetingsIntroduceOthers);
                     }
                 }
-                Notice::Forgotten(name) => match self.strangers.remove(&name) {
-                    Some(by_order) => *self.introduced.of(node) = Some(by_order),
-                    None if matches!(scene.handled.order, Some(Order::Forget(_))) => {
-                        report.examined(Invariant::ForgottenNodesStayAway);
-                        self.forgotten.insert((node, name), at + kept_out(scene, node));
+                Notice::Forgotten(name) => match self.handshakes.remove(&name) {
+                    Some(by_command) => *self.introduced.of(node) = Some(by_command),
+                    None if matches!(ctx.trigger.order, Some(AdminCommand::Forget(_))) => {
+                        report.checked(Invariant::ForgottenNodesStayAway);
+                        self.forgotten.insert((node, name), at + blacklist_ttl(ctx, node));
                     }
                     None => {}
                 },
-                Notice::Known(name) => self.known(scene, report, node, name),
+                Notice::Known(name) => self.known(ctx, report, node, name),
                 Notice::AllTold => {
                     *self.introduced.of(node) = None;
-                    *self.is_greeted.of(node) = false;
+                    *self.is_handling_meet.of(node) = false;
                 }
                 _ => {}
             },
@@ -97,57 +97,57 @@ impl InvariantCheck for Membership {
 
 impl Membership {
     /// A node knows another one from now on.
-    fn known(&mut self, scene: &Scene<'_>, report: &mut Report, node: NodeNo, name: NodeIx) {
-        let Some(me) = scene.view.node(node).name() else { return };
+    fn known(&mut self, ctx: &EventContext<'_>, report: &mut Report, node: NodeNo, name: NodeIx) {
+        let Some(me) = ctx.view.node(node).name() else { return };
         let until = match self.forgotten.is_empty() {
             true => None,
             false => self.forgotten.remove(&(node, name)),
         };
-        if scene.handled.is_start {
-            self.comes_back(scene, report, node, until);
+        if ctx.trigger.is_start {
+            self.check_blacklist(ctx, report, node, until);
             self.clusters.unite(me, name);
             return;
         }
-        report.examined(Invariant::StrangersStayOut);
-        let way = match self.introduced.of(node).take() {
-            Some(by_order) => {
+        report.checked(Invariant::StrangersStayOut);
+        let reason = match self.introduced.of(node).take() {
+            Some(by_command) => {
                 let is_member = self.clusters.unite(me, name);
-                let is_greeter = |other| {
-                    self.greeters.contains(&other)
+                let sent_meet = |other| {
+                    self.meet_senders.contains(&other)
                         || is_member
-                            && (introduces_itself(scene, other) || self.moved.contains(&other))
+                            && (introduces_itself(ctx, other) || self.moved.contains(&other))
                 };
-                let is_met = by_order
-                    || self.greeting.contains(&name)
-                    || scene.view.named(name).is_some_and(is_greeter);
+                let is_met = by_command
+                    || self.meet_sender_ids.contains(&name)
+                    || ctx.view.named(name).is_some_and(sent_meet);
                 (!is_met).then_some("handshake-without-meet")
             }
             None => {
-                self.comes_back(scene, report, node, until);
+                self.check_blacklist(ctx, report, node, until);
                 let is_member = self.clusters.unite(me, name);
-                let is_greeted = *self.is_greeted.of(node) && !self.greeters.is_empty();
-                (!is_member && !is_greeted).then_some("foreign-node-gossiped")
+                let is_handling_meet = *self.is_handling_meet.of(node) && !self.meet_senders.is_empty();
+                (!is_member && !is_handling_meet).then_some("foreign-node-gossiped")
             }
         };
-        if let Some(way) = way {
-            report.broken(Invariant::StrangersStayOut, way, scene.record, vec![node]);
+        if let Some(reason) = reason {
+            report.add_violation(Invariant::StrangersStayOut, reason, ctx.record, vec![node]);
         }
     }
 
     /// Others have told a node of one that it may have forgotten.
-    fn comes_back(
+    fn check_blacklist(
         &mut self,
-        scene: &Scene<'_>,
+        ctx: &EventContext<'_>,
         report: &mut Report,
         node: NodeNo,
         until: Option<Time>,
     ) {
-        let Some(until) = until.filter(|until| scene.record.at < *until) else { return };
-        let way = match *self.started.of(node) + kept_out(scene, node) > until {
+        let Some(until) = until.filter(|until| ctx.record.at < *until) else { return };
+        let reason = match *self.started.of(node) + blacklist_ttl(ctx, node) > until {
             true => "blacklist-lost-in-restart",
             false => "readded-by-gossip",
         };
-        report.broken(Invariant::ForgottenNodesStayAway, way, scene.record, vec![node]);
+        report.add_violation(Invariant::ForgottenNodesStayAway, reason, ctx.record, vec![node]);
     }
 }
 
@@ -155,17 +155,17 @@ impl Membership {
 #[derive(Debug, Default)]
 struct Clusters {
     /// For each name one that leads to the one that stands for its cluster.
-    leaders: Vec<NodeIx>,
+    parents: Vec<NodeIx>,
 }
 
 impl Clusters {
-    fn leader(&mut self, mut name: NodeIx) -> NodeIx {
-        while self.leaders.len() <= name.0 as usize {
-            self.leaders.push(NodeIx(self.leaders.len() as u32));
+    fn root(&mut self, mut name: NodeIx) -> NodeIx {
+        while self.parents.len() <= name.0 as usize {
+            self.parents.push(NodeIx(self.parents.len() as u32));
         }
-        while self.leaders[name.0 as usize] != name {
-            let next = self.leaders[name.0 as usize];
-            self.leaders[name.0 as usize] = self.leaders[next.0 as usize];
+        while self.parents[name.0 as usize] != name {
+            let next = self.parents[name.0 as usize];
+            self.parents[name.0 as usize] = self.parents[next.0 as usize];
             name = next;
         }
         name
@@ -173,8 +173,8 @@ impl Clusters {
 
     /// Makes the clusters of two nodes one. Says whether they were.
     fn unite(&mut self, one: NodeIx, other: NodeIx) -> bool {
-        let (one, other) = (self.leader(one), self.leader(other));
-        self.leaders[one.0 as usize] = other;
+        let (one, other) = (self.root(one), self.root(other));
+        self.parents[one.0 as usize] = other;
         one == other
     }
 }
@@ -182,7 +182,7 @@ impl Clusters {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::tale::Tale;
+    use crate::invariants::mock_cluster::MockCluster;
     use sim_node::config::Config;
     use sim_node::effect::notice::Settings;
     use sim_store::rules::Version;
@@ -192,38 +192,38 @@ mod tests {
     const TEMPORARY: NodeIx = NodeIx(20);
 
     #[test]
-    fn nobody_gets_in_who_was_not_introduced() {
-        let meet = Some(Notice::Ordered(Order::Meet));
+    fn strangers_need_an_introduction() {
+        let meet = Some(Notice::Ordered(AdminCommand::Meet));
         for (meeting, expected) in [
             (None, Some("foreign-node-gossiped")),
             (Some(None), Some("handshake-without-meet")),
             (Some(meet), None),
         ] {
-            let mut tale = Tale::new();
+            let mut mock = MockCluster::new();
             if let Some(order) = meeting {
-                tale.handle(1, order.into_iter().chain([Notice::Stranger(TEMPORARY)]));
-                tale.handle(1, [Notice::Forgotten(TEMPORARY), Notice::Known(STRANGER)]);
+                mock.emit_batch(1, order.into_iter().chain([Notice::Stranger(TEMPORARY)]));
+                mock.emit_batch(1, [Notice::Forgotten(TEMPORARY), Notice::Known(STRANGER)]);
             }
             // The others hear of it.
-            tale.tell(0, Notice::Known(STRANGER));
-            assert_eq!(tale.ways(Invariant::StrangersStayOut), Vec::from_iter(expected));
+            mock.emit(0, Notice::Known(STRANGER));
+            assert_eq!(mock.reasons(Invariant::StrangersStayOut), Vec::from_iter(expected));
         }
     }
 
     #[test]
-    fn a_node_that_was_told_to_meet_others_may_be_reset_before_they_know_it() {
-        let way = "handshake-without-meet";
-        for (is_told, expected) in [(true, None), (false, Some(way))] {
-            let mut tale = Tale::new();
+    fn meet_sender_may_be_reset_during_handshake() {
+        let reason = "handshake-without-meet";
+        for (was_commanded, expected) in [(true, None), (false, Some(reason))] {
+            let mut mock = MockCluster::new();
             // Node 5 has another name when it is told to meet node 1, and gets a third one at once.
-            let greeting = tale.rename(5);
-            if is_told {
-                tale.handle(5, [Notice::Ordered(Order::Meet), Notice::Stranger(TEMPORARY)]);
+            let old_id = mock.rename(5);
+            if was_commanded {
+                mock.emit_batch(5, [Notice::Ordered(AdminCommand::Meet), Notice::Stranger(TEMPORARY)]);
             }
-            tale.tell(5, Notice::Myself(STRANGER));
-            tale.tell(1, Notice::Stranger(TEMPORARY));
-            tale.handle(1, [Notice::Forgotten(TEMPORARY), Notice::Known(greeting)]);
-            assert_eq!(tale.ways(Invariant::StrangersStayOut), Vec::from_iter(expected));
+            mock.emit(5, Notice::Myself(STRANGER));
+            mock.emit(1, Notice::Stranger(TEMPORARY));
+            mock.emit_batch(1, [Notice::Forgotten(TEMPORARY), Notice::Known(old_id)]);
+            assert_eq!(mock.reasons(Invariant::StrangersStayOut), Vec::from_iter(expected));
         }
     }
 
@@ -233,49 +233,49 @@ mod tests {
         for (version, expected) in
             [("6.2.3", Some("handshake-without-meet")), ("valkey-9.1", None)]
         {
-            let mut tale = Tale::new();
+            let mut mock = MockCluster::new();
             let config = Config::of(Version::named(version).unwrap());
-            tale.tell(5, Notice::Settings(Settings::from(&config)));
-            tale.handle(0, [Notice::Ordered(Order::Forget(other)), Notice::Forgotten(other)]);
-            tale.pass(Span::secs(61));
-            tale.tell(0, Notice::Stranger(TEMPORARY));
-            tale.handle(0, [Notice::Forgotten(TEMPORARY), Notice::Known(other)]);
-            assert_eq!(tale.ways(Invariant::StrangersStayOut), Vec::from_iter(expected));
+            mock.emit(5, Notice::Settings(Settings::from(&config)));
+            mock.emit_batch(0, [Notice::Ordered(AdminCommand::Forget(other)), Notice::Forgotten(other)]);
+            mock.advance(Span::secs(61));
+            mock.emit(0, Notice::Stranger(TEMPORARY));
+            mock.emit_batch(0, [Notice::Forgotten(TEMPORARY), Notice::Known(other)]);
+            assert_eq!(mock.reasons(Invariant::StrangersStayOut), Vec::from_iter(expected));
         }
     }
 
     #[test]
-    fn a_node_that_dies_at_once_has_forgotten_none() {
-        let (other, way) = (NodeIx(5), "blacklist-lost-in-restart");
-        for (lives_for, expected) in [(Span::ZERO, None), (Span::millis(1), Some(way))] {
-            let mut tale = Tale::new();
-            tale.handle(0, [Notice::Ordered(Order::Forget(other)), Notice::Forgotten(other)]);
-            tale.pass(lives_for);
-            tale.die(0);
-            tale.pass(Span::secs(1));
-            tale.begin(0);
-            assert_eq!(tale.ways(Invariant::ForgottenNodesStayAway), Vec::from_iter(expected));
+    fn forget_is_lost_on_immediate_crash() {
+        let (other, reason) = (NodeIx(5), "blacklist-lost-in-restart");
+        for (lives_for, expected) in [(Span::ZERO, None), (Span::millis(1), Some(reason))] {
+            let mut mock = MockCluster::new();
+            mock.emit_batch(0, [Notice::Ordered(AdminCommand::Forget(other)), Notice::Forgotten(other)]);
+            mock.advance(lives_for);
+            mock.exit_process(0);
+            mock.advance(Span::secs(1));
+            mock.boot(0);
+            assert_eq!(mock.reasons(Invariant::ForgottenNodesStayAway), Vec::from_iter(expected));
         }
     }
 
     #[test]
-    fn who_was_forgotten_stays_away_for_a_minute() {
+    fn forgotten_node_stays_out_for_a_minute() {
         let other = NodeIx(5);
-        let restart = |tale: &mut Tale| tale.begin(0);
+        let restart = |mock: &mut MockCluster| mock.boot(0);
         for (after, then, expected) in [
             (61, None, None),
             (30, None, Some("readded-by-gossip")),
             (30, Some(restart), Some("blacklist-lost-in-restart")),
         ] {
-            let mut tale = Tale::new();
-            tale.handle(0, [Notice::Ordered(Order::Forget(other)), Notice::Forgotten(other)]);
-            tale.pass(Span::secs(after));
+            let mut mock = MockCluster::new();
+            mock.emit_batch(0, [Notice::Ordered(AdminCommand::Forget(other)), Notice::Forgotten(other)]);
+            mock.advance(Span::secs(after));
             if let Some(then) = then {
-                then(&mut tale);
+                then(&mut mock);
             }
-            tale.tell(0, Notice::Known(other));
-            assert_eq!(tale.ways(Invariant::ForgottenNodesStayAway), Vec::from_iter(expected));
-            assert_eq!(tale.count(Invariant::ForgottenNodesStayAway), 1);
+            mock.emit(0, Notice::Known(other));
+            assert_eq!(mock.reasons(Invariant::ForgottenNodesStayAway), Vec::from_iter(expected));
+            assert_eq!(mock.count(Invariant::ForgottenNodesStayAway), 1);
         }
     }
 }

@@ -2,105 +2,105 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::invariants::rest::CalmChecks;
-use crate::invariants::{Invariant, InvariantCheck, Report, Scene};
+use crate::invariants::quiescent::QuiescentCluster;
+use crate::invariants::{Invariant, InvariantCheck, Report, EventContext};
 use crate::network::NodeNo;
-use crate::world::observe::{Fault, What};
+use crate::world::observe::{Fault, RecordPayload};
 use sim_node::effect::Notice;
-use sim_node::effect::notice::Order;
+use sim_node::effect::notice::AdminCommand;
 use sim_store::id::NodeIx;
 use sim_store::rules::Rule;
 
 /// Looks whether those that nodes know also know them.
 #[derive(Debug, Default)]
-pub(super) struct Mutual {
+pub(super) struct MutualMembership {
     /// Which nodes were told to forget which, and whether any were introduced to each other since.
     forgotten: BTreeMap<(NodeNo, NodeIx), bool>,
     /// The nodes that have got another address.
     moved: BTreeSet<NodeNo>,
 }
 
-impl InvariantCheck for Mutual {
-    fn record(&mut self, scene: &Scene<'_>, _: &mut Report) {
-        if let What::Fault(&Fault::Move(node, _)) = scene.record.what {
+impl InvariantCheck for MutualMembership {
+    fn record(&mut self, ctx: &EventContext<'_>, _: &mut Report) {
+        if let RecordPayload::Fault(&Fault::Move(node, _)) = ctx.record.what {
             self.moved.insert(node);
         }
-        let What::Notice { node, notice: Notice::Obeyed(order) } = scene.record.what else {
+        let RecordPayload::Notice { node, notice: Notice::Obeyed(order) } = ctx.record.what else {
             return;
         };
         match order {
-            Order::Forget(other) => {
+            AdminCommand::Forget(other) => {
                 self.forgotten.insert((node, other), false);
             }
-            Order::Meet => self.forgotten.values_mut().for_each(|is_over| *is_over = true),
+            AdminCommand::Meet => self.forgotten.values_mut().for_each(|is_over| *is_over = true),
             _ => {}
         }
     }
 
-    fn settled(&self, rest: &CalmChecks<'_>, report: &mut Report) {
-        let all = rest.clusters.iter();
-        let all = all.flat_map(|cluster| rest.members(cluster).map(|it| (cluster.len(), it)));
-        for (size, (node, its)) in all {
-            for other in its.known() {
-                let Some(theirs) = rest.answering(other) else { continue };
-                let Some((name, there)) = its.name().zip(rest.view.named(other)) else { continue };
-                let travels = theirs.settings().version.has(Rule::ForgetTravels);
-                let mut told = self.forgotten.keys();
-                if told.any(|&(by, whom)| whom == name && (travels || by == there)) {
+    fn check_quiescent(&self, quiescent: &QuiescentCluster<'_>, report: &mut Report) {
+        let all = quiescent.clusters.iter();
+        let all = all.flat_map(|cluster| quiescent.members(cluster).map(|it| (cluster.len(), it)));
+        for (size, (node, node_view)) in all {
+            for other in node_view.known() {
+                let Some(peer_view) = quiescent.responsive_view(other) else { continue };
+                let Some((name, peer)) = node_view.name().zip(quiescent.view.named(other)) else { continue };
+                let forget_propagates = peer_view.settings().version.has(Rule::ForgetTravels);
+                let mut forgets = self.forgotten.keys();
+                if forgets.any(|&(by, target)| target == name && (forget_propagates || by == peer)) {
                     continue;
                 }
                 // Their meeting was broken off, and no node is there to tell one of them the new address of the other (§3.8).
-                let is_alone = size == 1 || theirs.known().next().is_none();
-                if is_alone && self.moved.contains(&there) {
+                let is_alone = size == 1 || peer_view.known().next().is_none();
+                if is_alone && self.moved.contains(&peer) {
                     continue;
                 }
-                report.examined(Invariant::MembershipIsMutual);
-                if !theirs.knows(name) {
-                    let way = "one-sided-membership";
-                    rest.missed(report, Invariant::MembershipIsMutual, way, vec![there, node]);
+                report.checked(Invariant::MembershipIsMutual);
+                if !peer_view.knows(name) {
+                    let reason = "one-sided-membership";
+                    quiescent.report_missed(report, Invariant::MembershipIsMutual, reason, vec![peer, node]);
                 }
             }
         }
-        for cluster in &rest.clusters {
-            self.who_was_forgotten_is_gone(rest, cluster, report);
-            if cluster.iter().any(|&node| rest.is_astray(node)) {
-                let way = "addresses-changed-together";
-                report.missed(Invariant::MembershipIsMutual, way, rest.at, cluster.clone());
+        for cluster in &quiescent.clusters {
+            self.check_forgotten_nodes(quiescent, cluster, report);
+            if cluster.iter().any(|&node| quiescent.has_stale_addresses(node)) {
+                let reason = "addresses-changed-together";
+                report.add_missed_deadline(Invariant::MembershipIsMutual, reason, quiescent.at, cluster.clone());
             }
         }
     }
 }
 
-impl Mutual {
+impl MutualMembership {
     /// A node that all others were told to forget is known to none, if they were told in time (§2.9).
-    fn who_was_forgotten_is_gone(
+    fn check_forgotten_nodes(
         &self,
-        rest: &CalmChecks<'_>,
+        quiescent: &QuiescentCluster<'_>,
         cluster: &[NodeNo],
         report: &mut Report,
     ) {
-        let mut gone: Vec<NodeIx> = self.forgotten.keys().map(|&(_, name)| name).collect();
-        gone.sort_unstable();
-        gone.dedup();
-        for name in gone {
-            let others = || rest.members(cluster).filter(|(_, its)| its.name() != Some(name));
-            let were_told = |(node, _)| self.forgotten.get(&(node, name)) == Some(&false);
+        let mut forgotten_ids: Vec<NodeIx> = self.forgotten.keys().map(|&(_, name)| name).collect();
+        forgotten_ids.sort_unstable();
+        forgotten_ids.dedup();
+        for name in forgotten_ids {
+            let others = || quiescent.members(cluster).filter(|(_, node_view)| node_view.name() != Some(name));
+            let were_commanded = |(node, _)| self.forgotten.get(&(node, name)) == Some(&false);
             // A node that was taken out of the cluster still hears its gossip.
-            let still_tells = |other: NodeIx| {
-                let number = rest.view.named(other).filter(|_| other != name);
+            let still_gossips = |other: NodeIx| {
+                let number = quiescent.view.named(other).filter(|_| other != name);
                 number.is_some_and(|number| !self.forgotten.contains_key(&(number, name)))
-                    && rest.answering(other).is_some_and(|theirs| theirs.knows(name))
+                    && quiescent.responsive_view(other).is_some_and(|peer_view| peer_view.knows(name))
             };
             if others().next().is_none()
-                || !others().all(were_told)
-                || others().any(|(_, its)| its.known().any(still_tells))
+                || !others().all(were_commanded)
+                || others().any(|(_, node_view)| node_view.known().any(still_gossips))
             {
                 continue;
             }
-            report.examined(Invariant::MembershipIsMutual);
-            if let Some((node, _)) = others().find(|(_, its)| its.knows(name)) {
-                let way = "forgotten-node-returned";
-                rest.missed(report, Invariant::MembershipIsMutual, way, vec![node]);
+            report.checked(Invariant::MembershipIsMutual);
+            if let Some((node, _)) = others().find(|(_, node_view)| node_view.knows(name)) {
+                let reason = "forgotten-node-returned";
+                quiescent.report_missed(report, Invariant::MembershipIsMutual, reason, vec![node]);
             }
         }
     }
@@ -109,21 +109,21 @@ impl Mutual {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::tale::Tale;
+    use crate::invariants::mock_cluster::MockCluster;
     use sim_node::effect::notice::FailEvidence;
 
     const MUTUAL: Invariant = Invariant::MembershipIsMutual;
 
     #[test]
-    fn who_is_known_knows() {
-        let mut tale = Tale::new();
-        tale.tell(4, Notice::Forgotten(NodeIx(1)));
-        tale.disturb();
-        assert_eq!(tale.comes_out(MUTUAL), ["one-sided-membership"]);
-        let mut tale = Tale::new();
-        tale.order(4, Order::Forget(NodeIx(1)));
-        tale.tell(4, Notice::Forgotten(NodeIx(1)));
-        assert_eq!(tale.comes_out(MUTUAL), [""; 0], "it was told to forget it");
+    fn membership_is_mutual() {
+        let mut mock = MockCluster::new();
+        mock.emit(4, Notice::Forgotten(NodeIx(1)));
+        mock.disturb();
+        assert_eq!(mock.final_violations(MUTUAL), ["one-sided-membership"]);
+        let mut mock = MockCluster::new();
+        mock.order(4, AdminCommand::Forget(NodeIx(1)));
+        mock.emit(4, Notice::Forgotten(NodeIx(1)));
+        assert_eq!(mock.final_violations(MUTUAL), [""; 0], "it was told to forget it");
     }
 
     #[test]
@@ -133,36 +133,36 @@ mod tests {
             [(true, false, &[][..]), (false, false, &[unknown]), (true, true, &[unknown])]
         {
             // Node 5 knows master 1 alone, or all others, and they know it but for master 1.
-            let mut tale = Tale::new();
+            let mut mock = MockCluster::new();
             for other in [0, 2, 3, 4] {
                 if !knows_others {
-                    tale.tell(other, Notice::Forgotten(NodeIx(5)));
-                    tale.tell(5, Notice::Forgotten(NodeIx(other)));
+                    mock.emit(other, Notice::Forgotten(NodeIx(5)));
+                    mock.emit(5, Notice::Forgotten(NodeIx(other)));
                 }
             }
-            tale.tell(1, Notice::Forgotten(NodeIx(5)));
+            mock.emit(1, Notice::Forgotten(NodeIx(5)));
             let address = if moves { 1 } else { 4 };
-            tale.fault(&Fault::Move(NodeNo(address), "10.0.0.9:7000".parse().unwrap()));
-            assert_eq!(tale.comes_out(MUTUAL), expected, "{moves} {knows_others}");
+            mock.fault(&Fault::Move(NodeNo(address), "10.0.0.9:7000".parse().unwrap()));
+            assert_eq!(mock.final_violations(MUTUAL), expected, "{moves} {knows_others}");
         }
     }
 
     #[test]
-    fn who_was_forgotten_by_all_stays_away() {
-        for (told, expected) in [
+    fn node_forgotten_by_all_stays_out() {
+        for (forgets, expected) in [
             (&[0, 1, 2, 3, 4][..], &["forgotten-node-returned"][..]),
             (&[0, 1, 2, 3], &[]),
         ] {
-            let mut tale = Tale::new();
-            tale.kill(5);
-            for &node in told {
-                tale.order(node, Order::Forget(NodeIx(5)));
-                tale.tell(node, Notice::Forgotten(NodeIx(5)));
+            let mut mock = MockCluster::new();
+            mock.kill(5);
+            for &node in forgets {
+                mock.order(node, AdminCommand::Forget(NodeIx(5)));
+                mock.emit(node, Notice::Forgotten(NodeIx(5)));
             }
             // The node that has not heard yet tells the others.
-            tale.tell(0, Notice::Known(NodeIx(5)));
-            tale.tell(0, Notice::Fail { about: NodeIx(5), by: FailEvidence::Inherited });
-            assert_eq!(tale.comes_out(MUTUAL), expected);
+            mock.emit(0, Notice::Known(NodeIx(5)));
+            mock.emit(0, Notice::Fail { about: NodeIx(5), by: FailEvidence::Inherited });
+            assert_eq!(mock.final_violations(MUTUAL), expected);
         }
     }
 }

@@ -11,20 +11,20 @@ use sim_store::time::{EventId, Span, Time};
 
 /// An invariant that was broken.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Breach {
+pub struct Violation {
     /// Which.
     pub invariant: Invariant,
     /// When.
     pub at: Time,
     /// The event during which it happened; [`EventId::OUTSIDE`] if it is something that has not happened.
     pub event: EventId,
-    /// A message that describes the violation. The wording may change; match on [`Breach::id`].
+    /// A message that describes the violation. The wording may change; match on [`Violation::id`].
     pub way: &'static str,
     /// The nodes that it is about.
     pub nodes: Vec<NodeNo>,
 }
 
-impl Breach {
+impl Violation {
     /// Returns the stable ID of this kind of violation, such as `voted-twice`.
     #[must_use]
     pub fn id(&self) -> &'static str {
@@ -56,9 +56,9 @@ impl WritesDone {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
     /// The first breach of each invariant in each way.
-    breaches: Vec<Breach>,
+    violations: Vec<Violation>,
     /// How often each invariant had something to be held against.
-    examined: [u64; Invariant::ALL.len()],
+    checked: [u64; Invariant::ALL.len()],
     /// The writes of all clients, when the cluster had settled.
     pub(crate) writes: WritesDone,
     /// The longest time in which two masters served the same slots.
@@ -67,12 +67,12 @@ pub struct Report {
 
 impl Report {
     /// An invariant had something to be held against.
-    pub(crate) fn examined(&mut self, invariant: Invariant) {
-        self.examined[invariant as usize] += 1;
+    pub(crate) fn checked(&mut self, invariant: Invariant) {
+        self.checked[invariant as usize] += 1;
     }
 
     /// An invariant was broken by what this record tells.
-    pub(crate) fn broken(
+    pub(crate) fn add_violation(
         &mut self,
         invariant: Invariant,
         id: &'static str,
@@ -83,7 +83,7 @@ impl Report {
     }
 
     /// What had to come has not come by this time.
-    pub(crate) fn missed(
+    pub(crate) fn add_missed_deadline(
         &mut self,
         invariant: Invariant,
         id: &'static str,
@@ -103,15 +103,15 @@ impl Report {
     ) {
         debug_assert!(violation_message(id).is_some(), "violation `{id}` has no message");
         let way = violation_message(id).unwrap_or(id);
-        let is_known = |other: &Breach| (other.invariant, other.way) == (invariant, way);
-        if !self.breaches.iter().any(is_known) {
-            self.breaches.push(Breach { invariant, at, event, way, nodes });
+        let is_known = |other: &Violation| (other.invariant, other.way) == (invariant, way);
+        if !self.violations.iter().any(is_known) {
+            self.violations.push(Violation { invariant, at, event, way, nodes });
         }
     }
 
     /// The first breach of each invariant in each way, in the order in which they were found.
-    pub fn breaches(&self) -> impl ExactSizeIterator<Item = &Breach> {
-        self.breaches.iter()
+    pub fn violations(&self) -> impl ExactSizeIterator<Item = &Violation> {
+        self.violations.iter()
     }
 
     /// What became of what clients have written, once the cluster had settled.
@@ -129,18 +129,18 @@ impl Report {
     /// Whether all invariants have held.
     #[must_use]
     pub fn is_clean(&self) -> bool {
-        self.breaches.is_empty()
+        self.violations.is_empty()
     }
 
     /// The worst kind of promise that was broken.
     #[must_use]
     pub fn worst(&self) -> Option<InvariantKind> {
-        self.breaches.iter().map(|breach| breach.invariant.kind()).min()
+        self.violations.iter().map(|violation| violation.invariant.kind()).min()
     }
 
     /// How often an invariant had something to be held against.
     #[must_use]
     pub fn count(&self, invariant: Invariant) -> u64 {
-        self.examined[invariant as usize]
+        self.checked[invariant as usize]
     }
 }

@@ -16,7 +16,7 @@ pub(crate) struct AddressBook {
 
 impl AddressBook {
     /// Interns an address and returns its index.
-    pub(crate) fn number(&mut self, ip: IpAddr) -> AddressIx {
+    pub(crate) fn intern(&mut self, ip: IpAddr) -> AddressIx {
         let all = &mut self.all;
         *self.numbers.entry(bits(ip)).or_insert_with(|| {
             all.push(ip);
@@ -33,8 +33,8 @@ impl AddressBook {
 /// Converts an address to 128 bits, mapping IPv4 into IPv6.
 pub(crate) fn bits(ip: IpAddr) -> u128 {
     match ip {
-        IpAddr::V4(old) => old.to_ipv6_mapped().to_bits(),
-        IpAddr::V6(new) => new.to_bits(),
+        IpAddr::V4(v4) => v4.to_ipv6_mapped().to_bits(),
+        IpAddr::V6(v6) => v6.to_bits(),
     }
 }
 
@@ -43,10 +43,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_has_one_number() {
+    fn interning_is_stable() {
         let mut book = AddressBook::default();
         let (a, b) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
-        let numbers = [a, b, a].map(|ip| book.number(ip));
+        let numbers = [a, b, a].map(|ip| book.intern(ip));
         assert_eq!(numbers, [AddressIx(0), AddressIx(1), AddressIx(0)]);
         assert_eq!(numbers.map(|number| book.ip(number)), [a, b, a]);
     }

@@ -4,7 +4,7 @@
 //! so sites and addresses are stored as integers to keep the struct small.
 
 use crate::network::addresses::AddressIx;
-use crate::network::held::HeldList;
+use crate::network::send_buffers::HeldList;
 use crate::network::kernel::Segments;
 use crate::network::latencies::Latencies;
 use crate::network::message::Kind;
@@ -12,7 +12,7 @@ use crate::network::nagle::{Nagle, Pass};
 use crate::network::ports::PortIx;
 use crate::network::{NodeNo, Site};
 use sim_node::effect::LinkId;
-use sim_store::rng::{SmallStream, Wander};
+use sim_store::rng::{SmallStream, SmoothNoise};
 use sim_store::time::Time;
 
 /// The start of Linux's default ephemeral port range.
@@ -43,12 +43,12 @@ impl EndState {
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ConnectionEnd {
-    place: u32,
+    site_code: u32,
     pub(crate) state: EndState,
     /// Whether the path is impaired in either direction. If not, sends skip the path lookup.
     pub(crate) impaired: bool,
     /// Whether the return path is blocked, so that no ACKs arrive.
-    pub(crate) deaf: bool,
+    pub(crate) return_blocked: bool,
     /// Whether traffic from this end has already been recorded as hitting the impaired path.
     pub(crate) hit: bool,
 }
@@ -62,14 +62,14 @@ const BESIDE: u32 = 1 << 31;
 impl ConnectionEnd {
     fn new(site: Option<Site>, state: EndState) -> ConnectionEnd {
         let mut end =
-            ConnectionEnd { place: NOWHERE, state, impaired: false, deaf: false, hit: false };
+            ConnectionEnd { site_code: NOWHERE, state, impaired: false, return_blocked: false, hit: false };
         end.set_site(site);
         end
     }
 
     #[inline]
     pub(crate) fn site(&self) -> Option<Site> {
-        match self.place {
+        match self.site_code {
             NOWHERE => None,
             CLIENTS => Some(Site::Clients),
             beside if beside >= BESIDE => Some(Site::Beside(NodeNo(beside - BESIDE))),
@@ -80,11 +80,11 @@ impl ConnectionEnd {
     /// Returns a unique number for this end's site. 0 means no site and 1 is the client site.
     #[inline]
     fn number(&self) -> u64 {
-        self.place.wrapping_add(2).into()
+        self.site_code.wrapping_add(2).into()
     }
 
     pub(crate) fn set_site(&mut self, site: Option<Site>) {
-        self.place = match site {
+        self.site_code = match site {
             None => NOWHERE,
             Some(Site::Clients) => CLIENTS,
             Some(Site::Node(node)) => node.0,
@@ -139,8 +139,8 @@ impl TcpConnection {
     }
 
     /// Picks a random ephemeral port for the connecting side.
-    pub(crate) fn draw_port(&mut self, mut draws: SmallStream) {
-        self.opener_port = EPHEMERAL_FIRST + draws.below(EPHEMERAL_COUNT) as u16;
+    pub(crate) fn draw_port(&mut self, mut rng: SmallStream) {
+        self.opener_port = EPHEMERAL_FIRST + rng.below(EPHEMERAL_COUNT) as u16;
     }
 
     /// Returns a placeholder for an unused connection ID.
@@ -155,7 +155,7 @@ impl TcpConnection {
     /// Returns the one-way latency from the given end. All connections between two sites share it,
     /// so messages on different connections do not overtake each other.
     #[inline]
-    pub(crate) fn latency(&self, from: LinkId, latencies: &mut Latencies) -> Wander {
+    pub(crate) fn latency(&self, from: LinkId, latencies: &mut Latencies) -> SmoothNoise {
         let (from, to) = (self.end(from), self.end(from.other()));
         latencies.between(from.number(), to.number())
     }
@@ -197,14 +197,14 @@ impl TcpConnection {
 
     /// Returns true if Nagle's algorithm applies to the connecting side.
     #[inline]
-    pub(crate) fn holds_back(&self) -> bool {
+    pub(crate) fn uses_nagle(&self) -> bool {
         self.segments == Segments::OneAtATime
     }
 
     /// Returns the earliest time at which data written in this pass can be sent.
     #[inline]
     pub(crate) fn may_send_at(&self, from: LinkId, pass: Pass) -> Time {
-        match self.holds_back() && from.is_opener() {
+        match self.uses_nagle() && from.is_opener() {
             true => self.nagle.may_send_at(pass),
             false => pass.at,
         }
@@ -213,8 +213,8 @@ impl TcpConnection {
     /// Returns true if the connecting side has data that was waiting for an ACK and can now be
     /// sent.
     #[inline]
-    pub(crate) fn may_go_on(&self, pass: Pass) -> bool {
-        self.holds_back()
+    pub(crate) fn can_flush(&self, pass: Pass) -> bool {
+        self.uses_nagle()
             && !self.held[0].is_empty()
             && !self.ends[0].impaired
             && self.nagle.may_send_at(pass) <= pass.at
@@ -222,7 +222,7 @@ impl TcpConnection {
 
     /// Returns true if the connection is fully closed and unreferenced, so its ID can be reused.
     #[inline]
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_finished(&self) -> bool {
         self.references == 0
             && self.ends.iter().all(|end| !end.state.is_in_use())
             && self.held.iter().all(HeldList::is_empty)
@@ -234,12 +234,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_million_connections_take_eighty_megabytes() {
+    fn connection_fits_in_80_bytes() {
         assert!(size_of::<TcpConnection>() <= 80, "{}", size_of::<TcpConnection>());
     }
 
     #[test]
-    fn an_end_knows_its_place() {
+    fn site_encoding_round_trips() {
         let beside = Site::Beside(NodeNo(999));
         for site in [None, Some(Site::Clients), Some(Site::Node(NodeNo(999))), Some(beside)] {
             assert_eq!(ConnectionEnd::new(site, EndState::Open).site(), site);

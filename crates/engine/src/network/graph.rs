@@ -127,7 +127,7 @@ impl Hasher for SiteHasher {
 }
 
 /// The largest number of sites for which paths are also cached in a dense matrix.
-const FEW_SITES: usize = 64;
+const MAX_DENSE_SITES: usize = 64;
 
 /// The set of sites and the impaired paths between them.
 #[derive(Debug, Clone)]
@@ -150,22 +150,22 @@ impl Paths {
         }
         graph.add_node(Site::Clients);
         let sites = graph.node_count();
-        let rows = if sites <= FEW_SITES { vec![Path::INTACT; sites * sites] } else { Vec::new() };
+        let rows = if sites <= MAX_DENSE_SITES { vec![Path::INTACT; sites * sites] } else { Vec::new() };
         Paths { graph, rows, sites }
     }
 
     #[must_use]
     #[inline]
     pub fn between(&self, from: Site, to: Site) -> Path {
-        match self.place(from, to) {
-            Some(place) => self.rows[place],
+        match self.matrix_index(from, to) {
+            Some(index) => self.rows[index],
             None => self.graph.edge_weight(from, to).copied().unwrap_or_default(),
         }
     }
 
     /// Returns the index of a path in the dense matrix, if it is stored there.
     #[inline]
-    fn place(&self, from: Site, to: Site) -> Option<usize> {
+    fn matrix_index(&self, from: Site, to: Site) -> Option<usize> {
         let number = |site| match site {
             Site::Clients => Some(0),
             Site::Node(node) => Some(node.index() + 1).filter(|&number| number < self.sites),
@@ -183,8 +183,8 @@ impl Paths {
         } else {
             self.graph.add_edge(from, to, path);
         }
-        if let Some(place) = self.place(from, to) {
-            self.rows[place] = path;
+        if let Some(index) = self.matrix_index(from, to) {
+            self.rows[index] = path;
         }
     }
 
@@ -266,9 +266,9 @@ impl Paths {
         let sites: Vec<_> = self.graph.nodes().map(|site| (site, graph.add_node(site))).collect();
         for (at, &(a, a_ix)) in sites.iter().enumerate() {
             for &(b, b_ix) in &sites[at + 1..] {
-                let (there, back) = (self.between(a, b), self.between(b, a));
-                graph.add_edge(a_ix, b_ix, there);
-                if (there, back) != (Path::INTACT, Path::INTACT) {
+                let (forward, back) = (self.between(a, b), self.between(b, a));
+                graph.add_edge(a_ix, b_ix, forward);
+                if (forward, back) != (Path::INTACT, Path::INTACT) {
                     graph.add_edge(b_ix, a_ix, back);
                 }
             }
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_cuts_both_ways_between_groups_only() {
+    fn partition_cuts_only_between_groups() {
         let mut paths = Paths::new(5);
         paths.partition(&[group(&[0, 1]), group(&[2])]);
         assert!(paths.between(site(0), site(2)).cut && paths.between(site(2), site(0)).cut);
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn healing_mends_cuts_and_leaves_delays() {
+    fn heal_restores_cuts_and_keeps_delays() {
         let mut paths = Paths::new(3);
         paths.change(site(0), site(1), |path| path.delay = Span::millis(5).into());
         paths.partition(&[group(&[0])]);
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn few_sites_and_many_are_told_the_same() {
+    fn dense_and_sparse_lookups_agree() {
         let [mut few, mut many] = [3, 100].map(Paths::new);
         assert!(!few.rows.is_empty() && many.rows.is_empty());
         for paths in [&mut few, &mut many] {
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn the_drawing_shows_what_is_wrong() {
+    fn dot_output_labels_impaired_paths() {
         let mut paths = Paths::new(2);
         paths.change(site(0), site(1), |path| path.cut = true);
         paths.change(site(1), Site::Clients, |path| path.delay = Span::millis(3).into());
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn the_complete_graph_has_every_ordered_pair() {
+    fn complete_graph_has_every_ordered_pair() {
         let mut paths = Paths::new(3);
         paths.change(site(0), site(1), |path| path.cut = true);
         let graph = paths.complete();

@@ -28,7 +28,7 @@ impl Kernel {
 
     /// Returns the number of one-second SYN timeouts before backoff starts, which is
     /// `tcp_syn_linear_timeouts` plus one.
-    const fn steady_syns(self) -> u32 {
+    const fn linear_syn_timeouts(self) -> u32 {
         match self {
             Kernel::Linux6_5 => 5,
             Kernel::Linux3_10 => 1,
@@ -38,13 +38,13 @@ impl Kernel {
     /// Returns the timeout for the SYN with the given zero-based attempt number (§3.9.1).
     #[must_use]
     pub const fn connect_retry(self, attempt: u32) -> Span {
-        Span::secs(1 << (attempt + 1).saturating_sub(self.steady_syns()))
+        Span::secs(1 << (attempt + 1).saturating_sub(self.linear_syn_timeouts()))
     }
 
     /// Returns the number of SYNs sent before a connect fails.
     #[must_use]
     pub const fn connect_attempts(self) -> u32 {
-        self.steady_syns() + 6
+        self.linear_syn_timeouts() + 6
     }
 }
 
@@ -108,14 +108,14 @@ pub enum Segments {
 
 /// A TCP retransmission schedule.
 #[derive(Debug, Clone, Copy)]
-pub struct Resending {
+pub struct RetransmitSchedule {
     pub wheel: TimerWheel,
     /// Whether the timeout doubles after each attempt. If false, it is fixed at 200 ms.
     pub back_off: bool,
     pub segments: Segments,
 }
 
-impl Resending {
+impl RetransmitSchedule {
     /// Returns the retransmission times for a message first sent at `sent`. The first is a tail
     /// loss probe, and the interval doubles from the third onwards.
     pub fn times(self, sent: Time) -> impl Iterator<Item = Time> {
@@ -149,7 +149,7 @@ impl Resending {
     /// Returns the time at which a sender that gets no ACKs stops sending new data. This is the
     /// first retransmission timeout, or immediately under Nagle's algorithm.
     #[must_use]
-    pub fn gives_way(self, sent: Time) -> Time {
+    pub fn stalls_at(self, sent: Time) -> Time {
         match self.segments {
             Segments::OneAtATime => sent + Span::micros(1),
             _ => self.times(sent).nth(usize::from(self.back_off)).unwrap_or(sent),
@@ -163,8 +163,8 @@ mod tests {
 
     const SENT: Time = Time(1_000_000);
 
-    fn resending(segments: Segments) -> Resending {
-        Resending { wheel: TimerWheel::default(), back_off: true, segments }
+    fn resending(segments: Segments) -> RetransmitSchedule {
+        RetransmitSchedule { wheel: TimerWheel::default(), back_off: true, segments }
     }
 
     /// Asserts that the times are within about 5% of those measured on Linux.
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn syns_go_out_each_second_and_then_back_off_3_9_1() {
+    fn syn_retries_are_linear_then_exponential_3_9_1() {
         let connects = |kernel: Kernel| {
             let mut at = 0;
             let attempts = 0..kernel.connect_attempts();
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_is_as_the_oldest_kernel_that_behaves_so() {
+    fn kernel_version_selects_model() {
         assert_eq!(Kernel::of_version(6, 18), Some(Kernel::Linux6_5));
         assert_eq!(Kernel::of_version(6, 4), Some(Kernel::Linux3_10));
         assert_eq!(Kernel::of_version(5, 15), Some(Kernel::Linux3_10));
@@ -201,32 +201,32 @@ mod tests {
     }
 
     #[test]
-    fn what_is_one_segment_is_sent_again_after_200_ms_twice_and_then_backs_off() {
+    fn single_segment_retransmissions_match_linux() {
         let measured = [210, 420, 830, 1_670, 3_350, 6_800, 13_400, 26_800];
         assert_near(resending(Segments::One).times(SENT), &measured);
     }
 
     #[test]
-    fn what_is_several_segments_is_probed_for_at_once() {
+    fn multi_segment_retransmissions_match_linux() {
         let measured = [7, 215, 650, 1_480, 3_150, 6_630, 13_300, 26_600];
         assert_near(resending(Segments::Several).times(SENT), &measured);
     }
 
     #[test]
-    fn the_next_time_is_the_first_that_is_not_over() {
+    fn next_returns_first_pending_retransmission() {
         let resending = resending(Segments::One);
         let times: Vec<Time> = resending.times(SENT).take(5).collect();
         assert_eq!(resending.next(SENT, SENT), times[0]);
         assert_eq!(resending.next(SENT, times[2]), times[2]);
         assert_eq!(resending.next(SENT, times[2] + Span(1)), times[3]);
-        assert_eq!(resending.gives_way(SENT), times[1]);
-        let waits = Resending { segments: Segments::OneAtATime, ..resending };
-        assert!(waits.gives_way(SENT) <= SENT + Span::micros(1));
+        assert_eq!(resending.stalls_at(SENT), times[1]);
+        let waits = RetransmitSchedule { segments: Segments::OneAtATime, ..resending };
+        assert!(waits.stalls_at(SENT) <= SENT + Span::micros(1));
     }
 
     #[test]
-    fn without_back_off_all_pauses_are_equal() {
-        let steady = Resending { back_off: false, ..resending(Segments::Several) };
+    fn interval_is_fixed_without_backoff() {
+        let steady = RetransmitSchedule { back_off: false, ..resending(Segments::Several) };
         let at = |ms: u64| steady.next(SENT, SENT + Span::millis(ms)).since(SENT);
         assert_eq!([0, 200, 201, 10_001].map(at), [200, 200, 400, 10_200].map(Span::millis));
         let times: Vec<u64> = steady.times(SENT).take(3).map(|at| at.since(SENT).0).collect();
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timer_is_late_by_up_to_an_eighth_at_most() {
+    fn timers_fire_at_most_an_eighth_late() {
         for phase in [0, 1_234_567] {
             let wheel = TimerWheel { phase: Span(phase) };
             for ms in [1, 40, 255, 256, 1_000, 13_000, 100_000] {

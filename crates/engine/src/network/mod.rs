@@ -16,9 +16,9 @@
 
 mod addresses;
 pub mod connection;
-pub mod fate;
+pub mod delivery;
 pub mod graph;
-mod held;
+mod send_buffers;
 pub mod kernel;
 mod latencies;
 pub mod message;
@@ -73,7 +73,7 @@ impl Site {
 
     /// Returns the site used for routing. Colocated clients use the paths of their node.
     #[must_use]
-    pub const fn gate(self) -> Site {
+    pub const fn routing_site(self) -> Site {
         match self {
             Site::Beside(node) => Site::Node(node),
             other => other,

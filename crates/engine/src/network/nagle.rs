@@ -27,9 +27,9 @@ pub(crate) struct Nagle {
     /// The event loop iteration of the last write.
     pass: u8,
     /// Whether the accepting side is delaying ACKs (pingpong mode in Linux).
-    expects_answer: bool,
+    delays_acks: bool,
     /// Whether a delayed ACK is pending.
-    waits: bool,
+    ack_pending: bool,
 }
 
 impl Nagle {
@@ -51,10 +51,10 @@ impl Nagle {
     /// Records a send from the connecting side. `back` is the latency of the return path.
     #[inline]
     pub(crate) fn sent(&mut self, pass: Pass, arrival: Time, back: Span, wheel: TimerWheel) {
-        self.look_at_the_clock(pass.at);
+        self.expire_delayed_ack(pass.at);
         (self.written, self.pass) = (pass.at, pass.number);
-        self.waits = self.expects_answer;
-        let at = if self.waits { wheel.fires(arrival, DELAYED_ACK) } else { arrival };
+        self.ack_pending = self.delays_acks;
+        let at = if self.ack_pending { wheel.fires(arrival, DELAYED_ACK) } else { arrival };
         self.acknowledged_at(at + back);
     }
 
@@ -65,9 +65,9 @@ impl Nagle {
         if now < received {
             return;
         }
-        self.look_at_the_clock(now);
-        self.expects_answer |= now.since(received) < DELAYED_ACK;
-        self.waits = false;
+        self.expire_delayed_ack(now);
+        self.delays_acks |= now.since(received) < DELAYED_ACK;
+        self.ack_pending = false;
         self.acknowledged_at(self.acknowledged().min(arrival));
     }
 
@@ -76,10 +76,10 @@ impl Nagle {
         self.acknowledged_at(self.acknowledged().min(now));
     }
 
-    fn look_at_the_clock(&mut self, now: Time) {
-        if self.waits && self.acknowledged() <= now {
-            self.waits = false;
-            self.expects_answer = false;
+    fn expire_delayed_ack(&mut self, now: Time) {
+        if self.ack_pending && self.acknowledged() <= now {
+            self.ack_pending = false;
+            self.delays_acks = false;
         }
     }
 }
@@ -113,13 +113,13 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledgement_waits_40_ms_where_the_last_message_had_an_answer_3_9_3() {
+    fn ack_is_delayed_after_prompt_reply_3_9_3() {
         let mut nagle = answered();
         assert!((40..46).contains(&acknowledged_after(&mut nagle, 100)));
     }
 
     #[test]
-    fn who_has_waited_in_vain_acknowledges_at_once_until_it_answers_again_3_9_3() {
+    fn delayed_ack_timeout_restores_immediate_acks_3_9_3() {
         let mut nagle = answered();
         acknowledged_after(&mut nagle, 100);
         assert_eq!(acknowledged_after(&mut nagle, 200), 1);
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_takes_the_acknowledgement_along_3_9_3() {
+    fn reply_piggybacks_ack_3_9_3() {
         let mut nagle = answered();
         acknowledged_after(&mut nagle, 100);
         nagle.answered(at(105), at(100), at(106));
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_crosses_a_message_does_not_acknowledge_it() {
+    fn crossing_message_does_not_ack() {
         let mut nagle = answered();
         nagle.sent(pass(100), at(101), BACK, TimerWheel::default());
         nagle.answered(at(100), at(101), at(102));
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_pass_writes_is_one_piece_and_the_next_pass_another() {
+    fn writes_in_one_pass_are_sent_together() {
         let mut nagle = answered();
         nagle.sent(pass(100), at(100), BACK, TimerWheel::default());
         assert_eq!(nagle.may_send_at(pass(100)), at(100));

@@ -39,12 +39,12 @@ pub(crate) struct Port {
     pub(crate) number: u16,
     /// The node that this port routes to, whether or not a process is listening.
     pub(crate) owner: Option<NodeNo>,
-    listener: Option<PortOwner>,
+    listener: Option<PortListener>,
 }
 
 /// The process listening on a port.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct PortOwner {
+pub(crate) struct PortListener {
     pub(crate) node: NodeNo,
     pub(crate) since: Time,
     service: PortService,
@@ -53,7 +53,7 @@ pub(crate) struct PortOwner {
 impl Port {
     /// Returns the listener on this port if it serves this kind of connection.
     #[inline]
-    pub(crate) fn listener(&self, kind: Kind) -> Option<PortOwner> {
+    pub(crate) fn listener(&self, kind: Kind) -> Option<PortListener> {
         self.listener.filter(|listener| listener.service == PortService::of(kind))
     }
 }
@@ -134,7 +134,7 @@ impl Ports {
         node: NodeNo,
         service: PortService,
     ) {
-        self.port_mut(ip, port).listener = Some(PortOwner { node, since: now, service });
+        self.port_mut(ip, port).listener = Some(PortListener { node, since: now, service });
     }
 
     /// Removes all of a node's listeners.
@@ -151,15 +151,15 @@ mod tests {
     use crate::network::ClientNo;
     use sim_node::table::PeerIx;
 
-    const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
-    const THERE: IpAddr = IpAddr::V6(std::net::Ipv6Addr::LOCALHOST);
+    const ADDR_A: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
+    const ADDR_B: IpAddr = IpAddr::V6(std::net::Ipv6Addr::LOCALHOST);
     const A: NodeNo = NodeNo(0);
     const B: NodeNo = NodeNo(1);
 
     #[test]
-    fn an_address_and_a_port_have_one_number() {
+    fn interning_is_stable() {
         let mut ports = Ports::default();
-        let dialled = [(HERE, 1), (HERE, 2), (THERE, 1), (HERE, 1)];
+        let dialled = [(ADDR_A, 1), (ADDR_A, 2), (ADDR_B, 1), (ADDR_A, 1)];
         let numbers = dialled.map(|(ip, port)| ports.index(ip, port));
         assert_eq!(numbers, [0, 1, 2, 0].map(PortIx));
         let back = numbers.map(|number| (ports.get(number).ip, ports.get(number).number));
@@ -167,10 +167,10 @@ mod tests {
     }
 
     #[test]
-    fn who_listens_is_found_by_those_who_speak_the_same() {
+    fn listener_must_match_service() {
         let mut ports = Ports::default();
-        ports.listen(Time(5), HERE, 1, A, PortService::Bus);
-        let port = ports.index(HERE, 1);
+        ports.listen(Time(5), ADDR_A, 1, A, PortService::Bus);
+        let port = ports.index(ADDR_A, 1);
         let listener = |ports: &Ports, kind| {
             ports.get(port).listener(kind).map(|listener| (listener.node, listener.since))
         };
@@ -183,14 +183,14 @@ mod tests {
     }
 
     #[test]
-    fn an_address_belongs_to_whom_it_was_given_first_or_moved_to() {
+    fn first_claim_wins_until_moved() {
         let mut ports = Ports::default();
-        ports.claim(HERE, 1, A);
-        ports.claim(HERE, 1, B);
-        assert!(ports.belongs_to(HERE, 1, A));
-        ports.move_to(THERE, [1, 2], A);
-        assert!(!ports.belongs_to(HERE, 1, A) && ports.belongs_to(THERE, 2, A));
-        ports.move_to(THERE, [1, 2], B);
-        assert!(!ports.belongs_to(THERE, 1, A) && ports.belongs_to(THERE, 1, B));
+        ports.claim(ADDR_A, 1, A);
+        ports.claim(ADDR_A, 1, B);
+        assert!(ports.belongs_to(ADDR_A, 1, A));
+        ports.move_to(ADDR_B, [1, 2], A);
+        assert!(!ports.belongs_to(ADDR_A, 1, A) && ports.belongs_to(ADDR_B, 2, A));
+        ports.move_to(ADDR_B, [1, 2], B);
+        assert!(!ports.belongs_to(ADDR_B, 1, A) && ports.belongs_to(ADDR_B, 1, B));
     }
 }

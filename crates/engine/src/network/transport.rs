@@ -11,14 +11,14 @@ use indexmap::IndexMap;
 
 use crate::network::addresses::{AddressBook, AddressIx};
 use crate::network::connection::{EndState, TcpConnection};
-use crate::network::fate::{Receiver, Rule, SendFate};
+use crate::network::delivery::{Receiver, SendContext, SendDecision};
 use crate::network::graph::{Path, Paths, SiteHasher};
-use crate::network::held::{Held, HeldList};
-use crate::network::kernel::{Resending, Segments, TimerWheel};
+use crate::network::send_buffers::{Held, HeldList};
+use crate::network::kernel::{RetransmitSchedule, Segments, TimerWheel};
 use crate::network::latencies::Latencies;
 use crate::network::message::{Kind, Message};
 use crate::network::nagle::Pass;
-use crate::network::ports::{PortOwner, Ports};
+use crate::network::ports::{PortListener, Ports};
 use crate::network::{NetworkConfig, NodeNo, Sent, Site};
 use sim_node::effect::{LinkEnd, LinkId};
 use sim_store::rng::{Purpose, Seed};
@@ -44,11 +44,11 @@ pub struct Network {
     ports: Ports,
     held: Held,
     /// For each sender whose return path is cut, the send time of its first unacknowledged message.
-    unanswered: BTreeMap<LinkId, Time>,
+    unacked_since: BTreeMap<LinkId, Time>,
     /// The nodes whose machines are powered off.
-    without_power: BTreeSet<NodeNo>,
+    powered_off: BTreeSet<NodeNo>,
     hits: FirstHits,
-    /// The ends whose buffered messages are withheld until `go_on` is called.
+    /// The ends whose buffered messages are withheld until `resume` is called.
     stopped: BTreeSet<LinkId>,
 }
 
@@ -61,9 +61,9 @@ impl Network {
         nodes: impl IntoIterator<Item = IpAddr>,
     ) -> Network {
         let mut addresses = AddressBook::default();
-        let clients_address = addresses.number(config.client_ip);
+        let clients_address = addresses.intern(config.client_ip);
         let node_addresses: Vec<AddressIx> =
-            nodes.into_iter().map(|ip| addresses.number(ip)).collect();
+            nodes.into_iter().map(|ip| addresses.intern(ip)).collect();
         // Randomise the timer wheel's phase, as if the machines had been up for a while.
         let phase = seed.stream(Purpose::Timers, 0, 0).span(Span::ZERO, Span::secs(60));
         Network {
@@ -77,8 +77,8 @@ impl Network {
             clients_address,
             ports: Ports::default(),
             held: Held::default(),
-            unanswered: BTreeMap::new(),
-            without_power: BTreeSet::new(),
+            unacked_since: BTreeMap::new(),
+            powered_off: BTreeSet::new(),
             hits: FirstHits::default(),
             stopped: BTreeSet::new(),
         }
@@ -96,7 +96,7 @@ impl Network {
 
     /// Returns true if every path is intact and no message has been buffered for longer than an ACK
     /// delay could explain.
-    pub(crate) fn is_undisturbed(&self, now: Time) -> bool {
+    pub(crate) fn is_healthy(&self, now: Time) -> bool {
         let acknowledged_by = Time(now.0.saturating_sub(Span::millis(100).0));
         self.paths.all_intact()
             && self.stopped.is_empty()
@@ -153,7 +153,7 @@ impl Network {
     }
 
     /// Reserves capacity for `count` more connections.
-    pub(crate) fn expect_connections(&mut self, count: usize) {
+    pub(crate) fn reserve_connections(&mut self, count: usize) {
         self.connections.reserve_exact(count);
     }
 
@@ -164,7 +164,7 @@ impl Network {
 
     /// Returns the process that is currently listening on a connection's destination port.
     #[inline]
-    pub(crate) fn listener(&self, link: LinkId) -> Option<PortOwner> {
+    pub(crate) fn listener(&self, link: LinkId) -> Option<PortListener> {
         let connection = self.connection(link);
         self.ports.get(connection.dialled).listener(connection.kind)
     }
@@ -190,9 +190,9 @@ impl Network {
         let (mut path, mut unanswered_since) = (Path::INTACT, None);
         if connection.end(from).impaired {
             path = path_of(&self.paths, connection, from);
-            if connection.end(from).deaf {
+            if connection.end(from).return_blocked {
                 // This entry is removed when the return path reopens.
-                unanswered_since = Some(*self.unanswered.entry(from).or_insert(now));
+                unanswered_since = Some(*self.unacked_since.entry(from).or_insert(now));
             }
             if path != Path::INTACT && !connection.end(from).hit {
                 connection.end_mut(from).hit = true;
@@ -207,27 +207,27 @@ impl Network {
         };
         // A powered-off machine sends no ACKs, so it behaves like a cut path.
         path.cut |=
-            receiver == Receiver::Forgetful && lacks_power(&self.without_power, other.site());
+            receiver == Receiver::Forgetful && lacks_power(&self.powered_off, other.site());
         let may_send_at = connection.may_send_at(from, pass);
-        let rule = Rule {
+        let rule = SendContext {
             now,
             path,
             latency: connection.latency(from, &mut self.latencies),
             unanswered_since,
             receiver,
             behind_others: !connection.held(from).is_empty(),
-            resending: resending(&self.config, self.wheel, connection, from),
+            resending: retransmit_schedule(&self.config, self.wheel, connection, from),
         };
-        match rule.judge(&self.config) {
-            SendFate::Deliver(_)
+        match rule.decide(&self.config) {
+            SendDecision::Deliver(_)
                 if may_send_at > now && !matches!(message, Message::Close | Message::Reset) =>
             {
                 self.hold(now, by, from, message);
                 Sent::HeldUntil(may_send_at)
             }
-            SendFate::Deliver(delay) => {
+            SendDecision::Deliver(delay) => {
                 let arrival = connection.in_order(from, now + delay);
-                if connection.holds_back() {
+                if connection.uses_nagle() {
                     let received = connection.last_arrival(from.other());
                     match from.is_opener() {
                         // Assume that the ACK has the same latency as the message.
@@ -237,9 +237,9 @@ impl Network {
                 }
                 Sent::Arrives(arrival, message)
             }
-            SendFate::Drop => Sent::Lost(message),
-            SendFate::Reject(delay) => Sent::Rejected(now + delay, message),
-            SendFate::Hold => {
+            SendDecision::Drop => Sent::Lost(message),
+            SendDecision::Reject(delay) => Sent::Rejected(now + delay, message),
+            SendDecision::Hold => {
                 self.hold(unanswered_since.unwrap_or(now), by, from, message);
                 Sent::Held
             }
@@ -252,17 +252,17 @@ impl Network {
         let end = self.connection_mut(acceptor).end_mut(acceptor);
         end.set_site(Some(at));
         end.state = EndState::Open;
-        self.look_at_paths(opener);
+        self.refresh_both_ends(opener);
     }
 
     /// Opens the connecting end. Returns false if it was closed during the handshake.
     pub(crate) fn establish(&mut self, opener: LinkId) -> bool {
         let end = self.connection_mut(opener).end_mut(opener);
-        let waits = end.state == EndState::Connecting;
-        if waits {
+        let is_connecting = end.state == EndState::Connecting;
+        if is_connecting {
             end.state = EndState::Open;
         }
-        waits
+        is_connecting
     }
 
     #[inline]
@@ -282,7 +282,7 @@ impl Network {
     }
 
     /// Allows a stopped end to send again.
-    pub(crate) fn go_on(&mut self, from: LinkId) {
+    pub(crate) fn resume(&mut self, from: LinkId) {
         self.stopped.remove(&from);
     }
 
@@ -300,19 +300,19 @@ impl Network {
 
     /// Returns the stopped ends that send from one site to another.
     pub(crate) fn stopped_between(&self, from: Site, to: Site) -> Vec<LinkId> {
-        let is_there = |link: &&LinkId| {
+        let matches_sites = |link: &&LinkId| {
             let connection = self.connection(**link);
             connection.end(**link).site() == Some(from)
                 && connection.end(link.other()).site() == Some(to)
         };
-        self.stopped.iter().filter(is_there).copied().collect()
+        self.stopped.iter().filter(matches_sites).copied().collect()
     }
 
     /// Returns true if a message sent now would be buffered because the end is connecting, stopped
     /// or cut off.
     pub(crate) fn is_held_back(&self, from: LinkId) -> bool {
-        let waits = self.connection(from).end(from).state == EndState::Connecting;
-        waits || self.is_stopped(from) || self.is_closed_either_way(from)
+        let is_connecting = self.connection(from).end(from).state == EndState::Connecting;
+        is_connecting || self.is_stopped(from) || self.is_closed_either_way(from)
     }
 
     fn is_closed_either_way(&self, from: LinkId) -> bool {
@@ -330,7 +330,7 @@ impl Network {
     }
 
     /// Returns the time at which the kernel discards a closed end's unsent data, if there is any.
-    pub(crate) fn gives_up_at(&self, closed: LinkId) -> Option<Time> {
+    pub(crate) fn orphan_deadline(&self, closed: LinkId) -> Option<Time> {
         let since = self.held.oldest(self.connection(closed).held(closed))?;
         let life = if self.config.orphans { self.config.orphan_life } else { Span::ZERO };
         Some(since + life)
@@ -341,12 +341,12 @@ impl Network {
     pub(crate) fn resends_at(&self, now: Time, from: LinkId) -> Option<(Time, Time)> {
         let connection = self.connection(from);
         let since = self.held.oldest(connection.held(from))?;
-        let waits = connection.end(from).state == EndState::Connecting;
-        let is_asleep = self.lacks_power(connection.end(from.other()).site());
-        if waits || is_asleep || self.is_stopped(from) || self.is_closed_either_way(from) {
+        let is_connecting = connection.end(from).state == EndState::Connecting;
+        let peer_is_off = self.lacks_power(connection.end(from.other()).site());
+        if is_connecting || peer_is_off || self.is_stopped(from) || self.is_closed_either_way(from) {
             return None;
         }
-        Some((resending(&self.config, self.wheel, connection, from).next(since, now), since))
+        Some((retransmit_schedule(&self.config, self.wheel, connection, from).next(since, now), since))
     }
 
     /// Modifies the paths and returns the ends that can now retransmit, each with the times from
@@ -359,7 +359,7 @@ impl Network {
         change(&mut self.paths);
         let mut resends = Vec::new();
         for link in (0..self.connections.len() as u32 * 2).map(LinkId) {
-            self.look_at_path(link);
+            self.refresh_end(link);
             if let Some((at, since)) = self.resends_at(now, link) {
                 resends.push((link, at, since));
             }
@@ -368,21 +368,21 @@ impl Network {
     }
 
     pub(crate) fn power_off(&mut self, node: NodeNo) {
-        self.without_power.insert(node);
+        self.powered_off.insert(node);
     }
 
     /// Powers a machine on and returns the ends that will retransmit to it, each with the times
     /// from `resends_at`.
     pub(crate) fn power_on(&mut self, now: Time, node: NodeNo) -> Vec<(LinkId, Time, Time)> {
-        if !self.without_power.remove(&node) {
+        if !self.powered_off.remove(&node) {
             return Vec::new();
         }
         let links = (0..self.connections.len() as u32 * 2).map(LinkId);
-        let is_to_it = |link: &LinkId| {
+        let targets_node = |link: &LinkId| {
             let other = self.connection(*link).end(link.other());
             other.state == EndState::Vanished && other.site() == Some(Site::from(node))
         };
-        let resends = links.filter(is_to_it).filter_map(|link| {
+        let resends = links.filter(targets_node).filter_map(|link| {
             let (at, since) = self.resends_at(now, link)?;
             Some((link, at, since))
         });
@@ -390,11 +390,11 @@ impl Network {
     }
 
     pub(crate) fn has_power(&self, node: NodeNo) -> bool {
-        !self.without_power.contains(&node)
+        !self.powered_off.contains(&node)
     }
 
     fn lacks_power(&self, site: Option<Site>) -> bool {
-        lacks_power(&self.without_power, site)
+        lacks_power(&self.powered_off, site)
     }
 
     fn note_hit(&mut self, now: Time, from: LinkId, path: Path) {
@@ -409,21 +409,21 @@ impl Network {
     }
 
     /// Initialises the cached path state for both ends of a new connection.
-    fn look_at_paths(&mut self, link: LinkId) {
-        if !self.paths.all_intact() || !self.unanswered.is_empty() {
-            self.look_at_path(link);
-            self.look_at_path(link.other());
+    fn refresh_both_ends(&mut self, link: LinkId) {
+        if !self.paths.all_intact() || !self.unacked_since.is_empty() {
+            self.refresh_end(link);
+            self.refresh_end(link.other());
         }
     }
 
-    fn look_at_path(&mut self, from: LinkId) {
-        let (way, back) = (self.path(from), self.path(from.other()));
+    fn refresh_end(&mut self, from: LinkId) {
+        let (forward, back) = (self.path(from), self.path(from.other()));
         let end = self.connection_mut(from).end_mut(from);
-        end.impaired = way != Path::INTACT || back != Path::INTACT;
-        end.deaf = back.is_closed();
+        end.impaired = forward != Path::INTACT || back != Path::INTACT;
+        end.return_blocked = back.is_closed();
         end.hit = false;
-        if !end.deaf && !self.unanswered.is_empty() {
-            self.unanswered.remove(&from);
+        if !end.return_blocked && !self.unacked_since.is_empty() {
+            self.unacked_since.remove(&from);
         }
     }
 
@@ -434,18 +434,18 @@ impl Network {
 
 /// Returns the retransmission schedule for an end.
 #[inline]
-fn resending(
+fn retransmit_schedule(
     config: &NetworkConfig,
     wheel: TimerWheel,
     connection: &TcpConnection,
     from: LinkId,
-) -> Resending {
+) -> RetransmitSchedule {
     let segments = match connection.end(from).state {
         // The FIN is an extra segment.
         EndState::Closed => Segments::Several,
         _ => connection.segments,
     };
-    Resending { wheel, back_off: config.back_off, segments }
+    RetransmitSchedule { wheel, back_off: config.back_off, segments }
 }
 
 #[inline]
@@ -460,7 +460,7 @@ fn path_of(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path {
 fn path_between(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path {
     match (connection.end(from).site(), connection.end(from.other()).site()) {
         // A colocated client can always reach its own node.
-        (Some(from), Some(to)) => match (from.gate(), to.gate()) {
+        (Some(from), Some(to)) => match (from.routing_site(), to.routing_site()) {
             (from, to) if from == to => Path::INTACT,
             (from, to) => paths.between(from, to),
         },
@@ -476,6 +476,6 @@ fn note_hit(hits: &mut FirstHits, connection: &TcpConnection, from: LinkId, now:
     }
 }
 
-fn lacks_power(without_power: &BTreeSet<NodeNo>, site: Option<Site>) -> bool {
-    site.and_then(Site::node).is_some_and(|node| without_power.contains(&node))
+fn lacks_power(powered_off: &BTreeSet<NodeNo>, site: Option<Site>) -> bool {
+    site.and_then(Site::node).is_some_and(|node| powered_off.contains(&node))
 }

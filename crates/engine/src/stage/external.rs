@@ -8,14 +8,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::network::{ClientNo, Site};
-use crate::world::remote::{RemoteAct, RemoteLink};
+use crate::world::remote::{RemoteAction, RemoteLink};
 use crate::world::{ClientEvent, ClientOwner, World};
 use sim_store::resp::Args;
 use sim_store::time::Time;
 
 /// An action by an external client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ClientAct {
+pub enum ClientAction {
     /// Connects to the given address, optionally from a specific source port.
     Connect(SocketAddr, Option<u16>),
     Send(Arc<Args>),
@@ -24,20 +24,20 @@ pub enum ClientAct {
 
 /// An action by an external client or server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ExternalAct {
+pub enum ExternalAction {
     /// An action by the client with this ID. Each connection has its own ID.
-    Client(u32, ClientAct),
+    Client(u32, ClientAction),
     /// An action by a real server on the given link.
-    Server(RemoteLink, RemoteAct),
+    Server(RemoteLink, RemoteAction),
 }
 
-impl ExternalAct {
+impl ExternalAction {
     /// Returns the size of the payload in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {
-            ExternalAct::Client(_, ClientAct::Send(words)) => words.iter().map(Vec::len).sum(),
-            ExternalAct::Server(_, RemoteAct::Say(message)) => message.len(),
+            ExternalAction::Client(_, ClientAction::Send(words)) => words.iter().map(Vec::len).sum(),
+            ExternalAction::Server(_, RemoteAction::Say(message)) => message.len(),
             _ => 0,
         }
     }
@@ -45,111 +45,111 @@ impl ExternalAct {
 
 /// A timestamped action from a recorded session.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RecordedAct {
+pub struct RecordedAction {
     pub at: Time,
-    pub act: ExternalAct,
+    pub act: ExternalAction,
 }
 
 /// The external clients of a simulation.
 #[derive(Debug, Default)]
 pub struct ExternalClients {
     /// The recorded actions that have not been replayed yet, in time order.
-    to_come: VecDeque<RecordedAct>,
+    pending: VecDeque<RecordedAction>,
     open: BTreeMap<u32, ClientNo>,
     /// Client events waiting to be consumed.
-    heard: VecDeque<(u32, ClientEvent)>,
+    events: VecDeque<(u32, ClientEvent)>,
     /// Whether client events are queued. If false, they are discarded.
-    is_heard: bool,
+    collects_events: bool,
 }
 
 impl ExternalClients {
     /// Creates clients that replay a recording and discard their replies.
     #[must_use]
-    pub fn recorded(acts: Vec<RecordedAct>) -> ExternalClients {
-        ExternalClients { to_come: acts.into(), ..ExternalClients::default() }
+    pub fn recorded(acts: Vec<RecordedAction>) -> ExternalClients {
+        ExternalClients { pending: acts.into(), ..ExternalClients::default() }
     }
 
     /// Starts queueing client events for [`Self::take`].
     pub fn listen(&mut self) {
-        self.is_heard = true;
+        self.collects_events = true;
     }
 
     /// Removes and returns the oldest queued client event.
     pub fn take(&mut self) -> Option<(u32, ClientEvent)> {
-        self.heard.pop_front()
+        self.events.pop_front()
     }
 
     #[must_use]
-    pub fn has_heard(&self) -> bool {
-        !self.heard.is_empty()
+    pub fn has_events(&self) -> bool {
+        !self.events.is_empty()
     }
 
     #[must_use]
-    pub fn heard(&self) -> usize {
-        self.heard.len()
+    pub fn event_count(&self) -> usize {
+        self.events.len()
     }
 
     /// Returns true if there are no open connections and no pending actions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.open.is_empty() && self.to_come.is_empty()
+        self.open.is_empty() && self.pending.is_empty()
     }
 
     /// Queues an action for replay. Its time must be in the future and no earlier than any queued
     /// action.
-    pub fn enqueue(&mut self, act: RecordedAct) {
-        self.to_come.push_back(act);
+    pub fn enqueue(&mut self, act: RecordedAction) {
+        self.pending.push_back(act);
     }
 
     /// Returns the time of the last queued action.
     #[must_use]
     pub fn last(&self) -> Option<Time> {
-        self.to_come.back().map(|last| last.at)
+        self.pending.back().map(|last| last.at)
     }
 
     pub(super) fn next(&self) -> Option<Time> {
-        self.to_come.front().map(|next| next.at)
+        self.pending.front().map(|next| next.at)
     }
 
     /// Replays the next recorded action.
     pub(super) fn do_next(&mut self, world: &mut World) {
-        if let Some(RecordedAct { act, .. }) = self.to_come.pop_front() {
+        if let Some(RecordedAction { act, .. }) = self.pending.pop_front() {
             self.act(world, act);
         }
     }
 
-    pub(super) fn hear(&mut self, client: u32, event: ClientEvent) {
+    pub(super) fn deliver(&mut self, client: u32, event: ClientEvent) {
         if matches!(event, ClientEvent::Refused | ClientEvent::Closed) {
             self.open.remove(&client);
         }
-        if self.is_heard {
-            self.heard.push_back((client, event));
+        if self.collects_events {
+            self.events.push_back((client, event));
         }
     }
 
-    pub(super) fn act(&mut self, world: &mut World, act: ExternalAct) {
+    pub(super) fn act(&mut self, world: &mut World, act: ExternalAction) {
         match act {
-            ExternalAct::Client(client, act) => self.act_as_client(world, client, act),
-            ExternalAct::Server(link, act) => world.remote_act(link, act),
+            ExternalAction::Client(client, act) => self.act_as_client(world, client, act),
+            ExternalAction::Server(link, act) => world.remote_act(link, act),
         }
     }
 
-    fn act_as_client(&mut self, world: &mut World, client: u32, act: ClientAct) {
+    fn act_as_client(&mut self, world: &mut World, client: u32, act: ClientAction) {
         match act {
-            ClientAct::Connect(to, port) => {
+            ClientAction::Connect(to, port) => {
                 let owner = ClientOwner::External(client);
                 let connection = world.client_connect_from(Site::Clients, to, owner);
                 if let Some(port) = port {
-                    world.client_comes_from(connection, port);
+                    world.client_set_source_port(connection, port);
                 }
                 self.open.insert(client, connection);
             }
-            ClientAct::Send(args) => {
+            ClientAction::Send(args) => {
                 if let Some(&connection) = self.open.get(&client) {
                     world.client_send(connection, args);
                 }
             }
-            ClientAct::Close => {
+            ClientAction::Close => {
                 if let Some(connection) = self.open.remove(&client) {
                     world.client_close(connection);
                 }

@@ -5,16 +5,16 @@
 //! world event and then the actors' reactions to it.
 
 pub mod external;
-mod rest;
+mod quiescence;
 
 #[cfg(test)]
 mod tests;
 
 use crate::admin::tools::Tools;
 use crate::network::NodeNo;
-use crate::stage::external::{ExternalAct, ExternalClients};
+use crate::stage::external::{ExternalAction, ExternalClients};
 use crate::workload::ClientGroups;
-use crate::world::schedule::{Schedule, Turns};
+use crate::world::schedule::{Schedule, FaultPattern};
 use crate::world::{BudgetSpent, ClientOwner, Fault, FaultError, ProcessStatus, Setup, World};
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
@@ -24,7 +24,7 @@ pub const NEVER: Time = Time(u64::MAX);
 
 /// How long a machine stays up after its server exits during a clean shutdown. It refuses
 /// connections in that window.
-const SHUTTING_DOWN: Span = Span::secs(1);
+const SHUTDOWN_DELAY: Span = Span::secs(1);
 
 /// A simulated world together with the actors that operate on it.
 #[derive(Debug)]
@@ -36,19 +36,19 @@ pub struct Stage {
     pub external: ExternalClients,
     schedule: Schedule,
     /// The active fault patterns, in start order.
-    patterns: Vec<Turns>,
+    patterns: Vec<FaultPattern>,
     /// The nodes to start as soon as their current process exits.
-    launches: Vec<NodeNo>,
+    pending_starts: Vec<NodeNo>,
     /// The faults to schedule when a node's process exits, each with its delay.
-    endings: Vec<(NodeNo, Vec<(Span, Fault)>)>,
+    exit_actions: Vec<(NodeNo, Vec<(Span, Fault)>)>,
     /// The nodes being shut down cleanly, whose writes are flushed to disk before power-off.
     shutting_down: Vec<NodeNo>,
-    refused: Vec<Refused>,
+    rejected_faults: Vec<RejectedFault>,
 }
 
 /// A scheduled fault that could not be applied when it became due.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refused {
+pub struct RejectedFault {
     pub at: Time,
     pub fault: Fault,
     pub error: FaultError,
@@ -59,12 +59,12 @@ impl Stage {
     #[must_use]
     pub fn new(setup: Setup) -> Stage {
         let seed = setup.seed;
-        Stage::alone(World::new(setup), seed)
+        Stage::from_world(World::new(setup), seed)
     }
 
     /// Wraps an existing world, with no actors. The seed drives redis-cli's random choices.
     #[must_use]
-    pub fn alone(world: World, seed: Seed) -> Stage {
+    pub fn from_world(world: World, seed: Seed) -> Stage {
         Stage {
             world,
             tools: Tools::new(seed),
@@ -72,10 +72,10 @@ impl Stage {
             external: ExternalClients::default(),
             schedule: Schedule::new(),
             patterns: Vec::new(),
-            launches: Vec::new(),
-            endings: Vec::new(),
+            pending_starts: Vec::new(),
+            exit_actions: Vec::new(),
             shutting_down: Vec::new(),
-            refused: Vec::new(),
+            rejected_faults: Vec::new(),
         }
     }
 
@@ -86,14 +86,14 @@ impl Stage {
 
     /// Returns true if no actor needs to be polled after each event.
     #[must_use]
-    pub fn only_the_world_moves(&self) -> bool {
+    pub fn has_no_actors(&self) -> bool {
         self.crew.is_empty() && self.only_workloads_act()
     }
 
     /// Returns true if there are no running tools, external clients or actions waiting for a
     /// process to exit.
     fn only_workloads_act(&self) -> bool {
-        !self.tools.are_at_work() && self.external.is_empty() && self.nothing_waits_for_an_end()
+        !self.tools.any_running() && self.external.is_empty() && self.has_no_exit_actions()
     }
 
     /// Returns the time of the next event of any kind.
@@ -115,19 +115,19 @@ impl Stage {
     }
 
     /// Adds a fault pattern and immediately applies any of its faults that are already due.
-    pub fn follow(&mut self, pattern: Turns) {
+    pub fn add_pattern(&mut self, pattern: FaultPattern) {
         self.patterns.push(pattern);
         self.apply_due();
     }
 
     /// Starts a node as soon as its current process exits, or immediately if it is already down.
     pub fn start_when_down(&mut self, node: NodeNo) {
-        self.launches.push(node);
+        self.pending_starts.push(node);
         self.launch();
     }
 
     fn launch(&mut self) {
-        let Stage { world, launches, .. } = self;
+        let Stage { world, pending_starts: launches, .. } = self;
         // The start fails if another node has taken the address, in which case the node stays down.
         launches.retain(|&node| {
             let is_down = world.status(node) == ProcessStatus::Down;
@@ -146,7 +146,7 @@ impl Stage {
             return Err(FaultError::NoPower);
         }
         self.shutting_down.push(node);
-        self.end(node, vec![(SHUTTING_DOWN, Fault::PowerOff(node))])
+        self.end(node, vec![(SHUTDOWN_DELAY, Fault::PowerOff(node))])
     }
 
     /// Stops a node's process with SIGTERM, followed by SIGCONT if it is paused. The faults in
@@ -164,8 +164,8 @@ impl Stage {
                 }
             }
         }
-        self.endings.push((node, then));
-        self.follow_endings();
+        self.exit_actions.push((node, then));
+        self.schedule_exit_actions();
         Ok(())
     }
 
@@ -174,16 +174,16 @@ impl Stage {
     #[must_use]
     pub fn is_ending(&self, node: NodeNo) -> bool {
         let follows = |fault: &Fault| match *fault {
-            Fault::Move(its, _) | Fault::Start(its) => its == node,
+            Fault::Move(target, _) | Fault::Start(target) => target == node,
             _ => false,
         };
         self.shutting_down.contains(&node)
-            || self.endings.iter().any(|(its, _)| *its == node)
+            || self.exit_actions.iter().any(|(target, _)| *target == node)
             || self.schedule.iter().any(|(_, fault)| follows(fault))
     }
 
-    fn follow_endings(&mut self) {
-        let Stage { world, endings, schedule, .. } = self;
+    fn schedule_exit_actions(&mut self) {
+        let Stage { world, exit_actions: endings, schedule, .. } = self;
         endings.retain_mut(|(node, then)| {
             let runs = world.status(*node) != ProcessStatus::Down;
             if !runs {
@@ -193,24 +193,24 @@ impl Stage {
         });
     }
 
-    fn nothing_waits_for_an_end(&self) -> bool {
-        self.launches.is_empty() && self.endings.is_empty()
+    fn has_no_exit_actions(&self) -> bool {
+        self.pending_starts.is_empty() && self.exit_actions.is_empty()
     }
 
     /// Returns the pending faults, excluding those generated by patterns.
     #[must_use]
-    pub fn to_come(&self) -> &Schedule {
+    pub fn pending_faults(&self) -> &Schedule {
         &self.schedule
     }
 
     /// Returns the scheduled faults that could not be applied.
     #[must_use]
-    pub fn refused(&self) -> &[Refused] {
-        &self.refused
+    pub fn rejected_faults(&self) -> &[RejectedFault] {
+        &self.rejected_faults
     }
 
     fn next_fault(&self) -> Option<Time> {
-        self.patterns.iter().filter_map(Turns::due).chain(self.schedule.next()).min()
+        self.patterns.iter().filter_map(FaultPattern::due).chain(self.schedule.next()).min()
     }
 
     /// Removes and returns the next due fault. Ties go to the schedule, then to the oldest pattern.
@@ -225,9 +225,9 @@ impl Stage {
     }
 
     fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
-        let ends_in_order = |&node: &NodeNo| *fault == Fault::PowerOff(node);
-        match self.shutting_down.iter().position(ends_in_order) {
-            Some(place) => self.world.switch_off(self.shutting_down.swap_remove(place)),
+        let is_clean_shutdown = |&node: &NodeNo| *fault == Fault::PowerOff(node);
+        match self.shutting_down.iter().position(is_clean_shutdown) {
+            Some(index) => self.world.switch_off(self.shutting_down.swap_remove(index)),
             None => self.world.apply(fault),
         }
     }
@@ -235,7 +235,7 @@ impl Stage {
     fn apply_due(&mut self) {
         while let Some((at, fault)) = self.take_due() {
             if let Err(error) = self.apply(&fault) {
-                self.refused.push(Refused { at, fault, error });
+                self.rejected_faults.push(RejectedFault { at, fault, error });
             }
         }
     }
@@ -270,12 +270,12 @@ impl Stage {
     }
 
     fn step_actors(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
-        if self.only_the_world_moves() {
-            return self.world.step_or_pass(limit);
+        if self.has_no_actors() {
+            return self.world.step_or_advance(limit);
         }
         let wakes = self.actors_wake_at().filter(|wakes| *wakes <= limit);
-        let happened = self.world.step_or_pass(wakes.unwrap_or(limit))?;
-        self.let_actors_go_on();
+        let happened = self.world.step_or_advance(wakes.unwrap_or(limit))?;
+        self.advance_actors();
         Ok(happened || wakes.is_some())
     }
 
@@ -286,19 +286,19 @@ impl Stage {
     }
 
     /// Delivers pending client events to the actors and lets them react.
-    fn let_actors_go_on(&mut self) {
-        while let Some((owner, news)) = self.world.client_news() {
+    fn advance_actors(&mut self) {
+        while let Some((owner, notification)) = self.world.take_notification() {
             match owner {
-                ClientOwner::Tool(tool) => self.tools.hear(tool, news),
-                ClientOwner::Workload(client) => self.crew.hear(client, news),
-                ClientOwner::External(client) => self.external.hear(client, news.event),
+                ClientOwner::Tool(tool) => self.tools.deliver(tool, notification),
+                ClientOwner::Workload(client) => self.crew.deliver(client, notification),
+                ClientOwner::External(client) => self.external.deliver(client, notification.event),
             }
         }
         self.tools.advance(&mut self.world);
         self.crew.advance(&mut self.world);
-        if !self.nothing_waits_for_an_end() {
+        if !self.has_no_exit_actions() {
             self.launch();
-            self.follow_endings();
+            self.schedule_exit_actions();
         }
     }
 
@@ -319,7 +319,7 @@ impl Stage {
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
-    pub fn act_from_outside(&mut self, act: ExternalAct) -> Result<(), BudgetSpent> {
+    pub fn apply_external(&mut self, act: ExternalAction) -> Result<(), BudgetSpent> {
         self.run_until(self.now())?;
         self.external.act(&mut self.world, act);
         Ok(())
@@ -341,10 +341,10 @@ impl Stage {
     pub fn run_until_tools(
         &mut self,
         time: Time,
-        are_there: impl Fn(&Tools) -> bool,
+        is_done: impl Fn(&Tools) -> bool,
     ) -> Result<bool, BudgetSpent> {
-        while self.step_far(time)? {
-            if are_there(&self.tools) {
+        while self.step_to_actor_event(time)? {
+            if is_done(&self.tools) {
                 return Ok(true);
             }
         }
@@ -352,37 +352,37 @@ impl Stage {
     }
 
     /// Like [`Stage::step`], but first runs any events that no actor needs to see.
-    fn step_far(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
+    fn step_to_actor_event(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let next = [self.actors_wake_at(), self.next_fault(), self.external.next()];
         let next = next.into_iter().flatten().min();
         let before = Time(next.unwrap_or(limit).min(limit).0.saturating_sub(1));
-        if self.nothing_waits_for_an_end() && self.world.run_until_news(before)? {
-            self.let_actors_go_on();
+        if self.has_no_exit_actions() && self.world.run_until_notification(before)? {
+            self.advance_actors();
             return Ok(true);
         }
         self.step(limit)
     }
 
-    /// Runs until at least `times` events are queued for external clients, or until `limit`.
+    /// Runs until at least `count` events are queued for external clients, or until `limit`.
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
-    pub fn run_until_heard(&mut self, times: usize, limit: Time) -> Result<(), BudgetSpent> {
-        while self.external.heard() < times && self.step_far(limit)? {}
+    pub fn run_until_external_events(&mut self, count: usize, limit: Time) -> Result<(), BudgetSpent> {
+        while self.external.event_count() < count && self.step_to_actor_event(limit)? {}
         Ok(())
     }
 
     fn run_actors(&mut self, time: Time) -> Result<(), BudgetSpent> {
-        if self.only_the_world_moves() {
+        if self.has_no_actors() {
             return self.world.run_until(time);
         }
         // Fast path: most events do not involve a client, so run them without polling the actors.
-        let mut goes_on = !self.tools.are_at_work() && self.nothing_waits_for_an_end();
-        while goes_on {
+        let mut has_more = !self.tools.any_running() && self.has_no_exit_actions();
+        while has_more {
             let wakes = self.crew.wakes_at().map_or(time, |wakes| wakes.min(time));
-            let heard = self.world.run_until_news(wakes)?;
-            self.let_actors_go_on();
-            goes_on = heard || wakes < time;
+            let had_event = self.world.run_until_notification(wakes)?;
+            self.advance_actors();
+            has_more = had_event || wakes < time;
         }
         while self.step_actors(time)? {}
         Ok(())
@@ -393,17 +393,17 @@ impl Stage {
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
-    pub fn run_until_so(
+    pub fn run_until_condition(
         &mut self,
         limit: Time,
-        mut is_so: impl FnMut(&Stage) -> bool,
+        mut condition: impl FnMut(&Stage) -> bool,
     ) -> Result<bool, BudgetSpent> {
         loop {
-            if is_so(self) {
+            if condition(self) {
                 return Ok(true);
             }
             if !self.step(limit)? {
-                return Ok(is_so(self));
+                return Ok(condition(self));
             }
         }
     }

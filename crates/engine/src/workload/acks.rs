@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
-use crate::workload::books::Loss;
+use crate::workload::history::Loss;
 use crate::workload::event::{Cause, Event};
 use crate::workload::summary::Summary;
 use sim_store::time::Time;
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_is_lost_if_its_key_is_counted_from_before_it() {
+    fn repeated_value_means_lost_write() {
         let (mut log, mut summary) = (AckLog::default(), Summary::default());
         for value in [1, 2, 3, 2, 3, 4] {
             log.acknowledge(b"key", value);

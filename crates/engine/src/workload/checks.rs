@@ -4,13 +4,13 @@
 //! These detect less than the [audit](crate::workload::books). For example, an unacknowledged write
 //! goes unnoticed if the client's retry succeeds.
 
-use crate::workload::books::KeyNo;
+use crate::workload::history::KeyNo;
 
 /// The discrepancies that clients have observed.
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
     /// The last acknowledged value of each key.
-    told: Vec<Option<u32>>,
+    last_acked: Vec<Option<u32>>,
     /// The total amount by which reads fell short of the last acknowledged value.
     pub(crate) lost: u64,
     /// The total amount by which reads exceeded the last acknowledged value.
@@ -19,19 +19,19 @@ pub(crate) struct Checks {
 
 impl Checks {
     /// Records the value returned by an acknowledged write.
-    pub(crate) fn told(&mut self, key: KeyNo, value: u32) {
+    pub(crate) fn record_ack(&mut self, key: KeyNo, value: u32) {
         let at = key.0 as usize;
-        if at >= self.told.len() {
-            self.told.resize(at + 1, None);
+        if at >= self.last_acked.len() {
+            self.last_acked.resize(at + 1, None);
         }
-        self.told[at] = Some(value);
+        self.last_acked[at] = Some(value);
     }
 
     /// Compares a read with the last acknowledged value.
     pub(crate) fn read(&mut self, key: KeyNo, value: u32) {
-        let Some(&Some(told)) = self.told.get(key.0 as usize) else { return };
-        self.lost += u64::from(told.saturating_sub(value));
-        self.applied += u64::from(value.saturating_sub(told));
+        let Some(&Some(expected)) = self.last_acked.get(key.0 as usize) else { return };
+        self.lost += u64::from(expected.saturating_sub(value));
+        self.applied += u64::from(value.saturating_sub(expected));
     }
 }
 
@@ -40,20 +40,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_noticed_is_the_difference_to_what_was_told_last() {
+    fn reads_are_compared_with_last_ack() {
         let mut checks = Checks::default();
         checks.read(KeyNo(3), 7);
-        checks.told(KeyNo(3), 8);
+        checks.record_ack(KeyNo(3), 8);
         checks.read(KeyNo(2), 5);
         checks.read(KeyNo(3), 8);
         assert_eq!((checks.lost, checks.applied), (0, 0));
         checks.read(KeyNo(3), 6);
         checks.read(KeyNo(3), 6);
         assert_eq!((checks.lost, checks.applied), (4, 0), "both reads should count against the same ack");
-        checks.told(KeyNo(3), 7);
+        checks.record_ack(KeyNo(3), 7);
         checks.read(KeyNo(3), 10);
         assert_eq!((checks.lost, checks.applied), (4, 3));
-        checks.told(KeyNo(3), 12);
+        checks.record_ack(KeyNo(3), 12);
         checks.read(KeyNo(3), 12);
         assert_eq!((checks.lost, checks.applied), (4, 3), "a read that matches the last ack should change nothing");
     }

@@ -1,6 +1,6 @@
 //! A simulated cluster client, with its connections, slot map and in-flight commands.
 
-mod answers;
+mod replies;
 mod lookup;
 mod probe;
 
@@ -8,9 +8,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::network::NodeNo;
-use crate::workload::books::KeyNo;
+use crate::workload::history::KeyNo;
 use crate::workload::outage::WriteAttempt;
-use crate::workload::places::PlaceNo;
+use crate::workload::endpoints::EndpointNo;
 use crate::workload::settings::{Library, Pace, Settings};
 use crate::workload::shared::Shared;
 use crate::workload::slot_map::ClientSlotMap;
@@ -22,10 +22,10 @@ use sim_store::time::{EventId, Span, Time};
 #[derive(Debug)]
 pub(crate) struct VirtualClient {
     number: u32,
-    draws: SmallStream,
+    rng: SmallStream,
     map: ClientSlotMap,
     refresh: Refresh,
-    /// The open connections, indexed by `PlaceNo`.
+    /// The open connections, indexed by `EndpointNo`.
     connections: Vec<Option<ClientConnection>>,
     /// The in-flight commands, with one entry per pipeline position.
     commands: Vec<Option<ClientCommand>>,
@@ -33,9 +33,9 @@ pub(crate) struct VirtualClient {
     /// this.
     untried: Vec<Vec<NodeNo>>,
     /// The number of slot map requests since the last successful one.
-    in_vain: u32,
+    refresh_attempts: u32,
     /// The time since which the client has been unable to reach any node.
-    lost_since: Option<Time>,
+    disconnected_since: Option<Time>,
     /// The time at which the next command starts.
     due: Time,
     sent: u64,
@@ -50,7 +50,7 @@ enum Refresh {
     No,
     At(Time),
     /// A request was sent to this endpoint and times out at the given time.
-    Asked(PlaceNo, Time),
+    InFlight(EndpointNo, Time),
 }
 
 #[derive(Debug)]
@@ -82,7 +82,7 @@ struct ClientCommand {
     sent: Time,
     /// Whether the command was routed by the slot map or a redirection, rather than retried on a
     /// random node.
-    was_told: bool,
+    is_routed: bool,
     /// For a read, the key's known value when the read started. A lower result is a stale read.
     floor: u32,
     redirections: u32,
@@ -97,12 +97,12 @@ enum CommandStage {
     /// The command has not been sent yet.
     Fresh(Time),
     /// The command is waiting to be retried on a random node.
-    Resting(Time),
+    BackingOff(Time),
     /// A `PING` is in flight to find a live node.
-    Probing { number: u64, to: PlaceNo, until: Time },
+    Probing { number: u64, to: EndpointNo, until: Time },
     Sent {
         number: u64,
-        to: PlaceNo,
+        to: EndpointNo,
         until: Time,
         /// The write's result, held while the `WAIT` reply is outstanding.
         value: Option<u32>,
@@ -114,7 +114,7 @@ impl CommandStage {
     fn until(self) -> Time {
         match self {
             CommandStage::Fresh(until)
-            | CommandStage::Resting(until)
+            | CommandStage::BackingOff(until)
             | CommandStage::Probing { until, .. }
             | CommandStage::Sent { until, .. } => until,
         }
@@ -130,21 +130,21 @@ enum FailedCommand {
 }
 
 impl VirtualClient {
-    pub(crate) fn new(number: u32, mut draws: SmallStream, shared: &Shared) -> VirtualClient {
+    pub(crate) fn new(number: u32, mut rng: SmallStream, shared: &Shared) -> VirtualClient {
         let due = match shared.settings.pace {
-            Pace::Every(span) => Time(draws.bits() % span.0.max(1)),
+            Pace::Every(span) => Time(rng.bits() % span.0.max(1)),
             Pace::Unbounded => Time::ZERO,
         };
         VirtualClient {
             number,
-            draws,
+            rng,
             map: ClientSlotMap::default(),
             refresh: Refresh::At(Time::ZERO),
             connections: Vec::new(),
             commands: vec![None; shared.settings.pipeline as usize],
             untried: Vec::new(),
-            in_vain: 0,
-            lost_since: None,
+            refresh_attempts: 0,
+            disconnected_since: None,
             due,
             sent: 0,
             reason: EventId::OUTSIDE,
@@ -165,16 +165,16 @@ impl VirtualClient {
     pub(crate) fn alarm(&self, shared: &Shared) -> Option<Time> {
         let refresh = match self.refresh {
             Refresh::No => None,
-            Refresh::At(time) | Refresh::Asked(_, time) => {
-                (shared.begins || !self.is_idle()).then_some(time)
+            Refresh::At(time) | Refresh::InFlight(_, time) => {
+                (shared.is_running || !self.is_idle()).then_some(time)
             }
         };
-        let may_begin = shared.begins && matches!(self.refresh, Refresh::No);
-        let places = self.commands.iter().filter_map(|command| match command {
+        let may_begin = shared.is_running && matches!(self.refresh, Refresh::No);
+        let deadlines = self.commands.iter().filter_map(|command| match command {
             Some(command) => Some(command.stage.until()),
             None => may_begin.then_some(self.due),
         });
-        places.chain(refresh).min()
+        deadlines.chain(refresh).min()
     }
 
     /// Handles any timeouts, retries and new commands that are due.
@@ -182,37 +182,37 @@ impl VirtualClient {
         let now = net.now();
         net.react_to(self.reason);
         match self.refresh {
-            Refresh::At(at) if at <= now && (shared.begins || !self.is_idle()) => {
-                self.ask_for_slots(net, shared);
+            Refresh::At(at) if at <= now && (shared.is_running || !self.is_idle()) => {
+                self.request_slots(net, shared);
             }
-            Refresh::Asked(to, until) if until <= now => self.give_up(net, shared, to),
+            Refresh::InFlight(to, until) if until <= now => self.time_out(net, shared, to),
             _ => {}
         }
-        for place in 0..self.commands.len() {
-            match self.commands[place].map(|command| command.stage) {
-                Some(CommandStage::Fresh(_)) => self.send_first(net, shared, place),
-                Some(CommandStage::Resting(until)) if until <= now => match shared.settings.library
+        for position in 0..self.commands.len() {
+            match self.commands[position].map(|command| command.stage) {
+                Some(CommandStage::Fresh(_)) => self.send_first(net, shared, position),
+                Some(CommandStage::BackingOff(until)) if until <= now => match shared.settings.library
                 {
                     Library::Usual => {
-                        let to = self.somebody(net, shared);
-                        self.send(net, shared, place, to, false);
+                        let to = self.random_endpoint(net, shared);
+                        self.send(net, shared, position, to, false);
                     }
-                    Library::RedisRbCluster => self.ask_next(net, shared, place),
+                    Library::RedisRbCluster => self.probe_next(net, shared, position),
                 },
                 Some(
                     CommandStage::Sent { until, to, .. } | CommandStage::Probing { until, to, .. },
                 ) if until <= now => {
-                    self.give_up(net, shared, to);
+                    self.time_out(net, shared, to);
                 }
-                None if shared.begins && self.due <= now && matches!(self.refresh, Refresh::No) => {
-                    self.begin(net, shared, place);
+                None if shared.is_running && self.due <= now && matches!(self.refresh, Refresh::No) => {
+                    self.begin(net, shared, position);
                 }
                 _ => {}
             }
         }
     }
 
-    fn begin(&mut self, net: &mut impl Transport, shared: &mut Shared, place: usize) {
+    fn begin(&mut self, net: &mut impl Transport, shared: &mut Shared, position: usize) {
         let now = net.now();
         if let Pace::Every(span) = shared.settings.pace {
             let next = self.due + span;
@@ -221,31 +221,31 @@ impl VirtualClient {
             net.react_to(EventId::OUTSIDE);
         }
         let keys = shared.settings.keys;
-        let mut key = KeyNo(self.number * keys + self.draws.below(keys));
+        let mut key = KeyNo(self.number * keys + self.rng.below(keys));
         // Allow only one command per key at a time, so that each reply identifies its write.
         while self.commands.iter().flatten().any(|command| command.key == key) {
             key = KeyNo(self.number * keys + (key.0 + 1) % keys);
         }
         let reads = shared.settings.reads_per_mille;
-        let is_read = reads > 0 && self.draws.below(1_000) < u32::from(reads);
-        self.put(now, shared, place, key, is_read || shared.settings.checks);
-        self.send_first(net, shared, place);
+        let is_read = reads > 0 && self.rng.below(1_000) < u32::from(reads);
+        self.put(now, shared, position, key, is_read || shared.settings.checks);
+        self.send_first(net, shared, position);
         net.react_to(self.reason);
     }
 
     /// Creates an unsent command at a pipeline position.
-    fn put(&mut self, now: Time, shared: &mut Shared, place: usize, key: KeyNo, is_read: bool) {
+    fn put(&mut self, now: Time, shared: &mut Shared, position: usize, key: KeyNo, is_read: bool) {
         match is_read {
             true => shared.tally.reads += 1,
             false => shared.tally.writes += 1,
         }
-        self.commands[place] = Some(ClientCommand {
+        self.commands[position] = Some(ClientCommand {
             key,
             is_read,
             number: shared.tally.writes,
             sent: now,
-            was_told: true,
-            floor: shared.books.value(key),
+            is_routed: true,
+            floor: shared.history.value(key),
             redirections: 0,
             retries: 0,
             attempts: 0,
@@ -255,18 +255,18 @@ impl VirtualClient {
 
     /// Finishes a command. If it was the read of a consistency check, queues the corresponding
     /// write.
-    fn conclude(&mut self, now: Time, shared: &mut Shared, place: usize) {
-        let Some(command) = self.commands[place].take() else { return };
+    fn finish(&mut self, now: Time, shared: &mut Shared, position: usize) {
+        let Some(command) = self.commands[position].take() else { return };
         if command.is_read && shared.settings.checks {
-            self.put(now, shared, place, command.key, false);
+            self.put(now, shared, position, command.key, false);
         }
     }
 
-    fn send_first(&mut self, net: &mut impl Transport, shared: &mut Shared, place: usize) {
-        let Some(ClientCommand { key, .. }) = self.commands[place] else { return };
-        let to = self.map.get(shared.books.slot(key));
-        let to = to.unwrap_or_else(|| self.somebody(net, shared));
-        self.send(net, shared, place, to, false);
+    fn send_first(&mut self, net: &mut impl Transport, shared: &mut Shared, position: usize) {
+        let Some(ClientCommand { key, .. }) = self.commands[position] else { return };
+        let to = self.map.get(shared.history.slot(key));
+        let to = to.unwrap_or_else(|| self.random_endpoint(net, shared));
+        self.send(net, shared, position, to, false);
     }
 
     /// Returns the connection to an endpoint, opening it if necessary.
@@ -274,7 +274,7 @@ impl VirtualClient {
         &mut self,
         net: &mut impl Transport,
         shared: &Shared,
-        to: PlaceNo,
+        to: EndpointNo,
     ) -> &mut ClientConnection {
         let at = to.index();
         if at >= self.connections.len() {
@@ -283,7 +283,7 @@ impl VirtualClient {
         let (workload, client) = (shared.number, self.number);
         let owner = WorkloadClient { workload, client, place: to.0 };
         self.connections[at].get_or_insert_with(|| {
-            let (site, address) = (shared.settings.site, shared.places.address(to));
+            let (site, address) = (shared.settings.site, shared.endpoints.address(to));
             let client = net.connect_for(owner, site, address);
             ClientConnection { client, awaited: VecDeque::new() }
         })
@@ -293,14 +293,14 @@ impl VirtualClient {
         &mut self,
         net: &mut impl Transport,
         shared: &mut Shared,
-        place: usize,
-        to: PlaceNo,
+        position: usize,
+        to: EndpointNo,
         asking: bool,
     ) {
         self.sent += 1;
         let number = self.sent;
         let until = net.now() + shared.settings.timeout;
-        let Some(command) = &mut self.commands[place] else { return };
+        let Some(command) = &mut self.commands[position] else { return };
         if !matches!(command.stage, CommandStage::Sent { .. }) {
             command.sent = net.now();
         }
@@ -308,24 +308,24 @@ impl VirtualClient {
         command.attempts += 1;
         let ClientCommand { key, is_read, number: write, .. } = *command;
         let words = match is_read {
-            true => shared.phrases.read(key, &shared.books),
-            false => shared.phrases.write(key, write, &shared.books),
+            true => shared.commands.read(key, &shared.history),
+            false => shared.commands.write(key, write, &shared.history),
         };
         let connection = self.connection(net, shared, to);
         if asking {
             connection.awaited.push_back(ExpectedReply::Asking);
-            net.send(connection.client, Arc::clone(&shared.phrases.asking));
+            net.send(connection.client, Arc::clone(&shared.commands.asking));
         }
-        connection.awaited.push_back(ExpectedReply::Command(place, number));
+        connection.awaited.push_back(ExpectedReply::Command(position, number));
         net.send(connection.client, words);
-        if let Some(wait) = shared.phrases.wait.as_ref().filter(|_| !is_read) {
-            connection.awaited.push_back(ExpectedReply::Wait(place, number));
+        if let Some(wait) = shared.commands.wait.as_ref().filter(|_| !is_read) {
+            connection.awaited.push_back(ExpectedReply::Wait(position, number));
             net.send(connection.client, Arc::clone(wait));
         }
     }
 
     /// Closes a connection after a timeout and fails its outstanding commands.
-    fn give_up(&mut self, net: &mut impl Transport, shared: &mut Shared, on: PlaceNo) {
+    fn time_out(&mut self, net: &mut impl Transport, shared: &mut Shared, on: EndpointNo) {
         if let Some(Some(connection)) = self.connections.get(on.index()) {
             net.close(connection.client);
         }
@@ -337,28 +337,28 @@ impl VirtualClient {
         &mut self,
         net: &impl Transport,
         shared: &mut Shared,
-        from: PlaceNo,
+        from: EndpointNo,
         why: FailedCommand,
     ) {
         let connection = self.connections.get_mut(from.index()).and_then(Option::take);
         let Some(connection) = connection else { return };
         let now = net.now();
         if connection.awaited.iter().any(|awaited| matches!(awaited, ExpectedReply::Slots)) {
-            self.learned_nothing(net, shared);
+            self.handle_failed_refresh(net, shared);
         }
-        let looks_again = shared.settings.library == Library::Usual;
-        if looks_again && !matches!(self.refresh, Refresh::At(_)) {
+        let refreshes_on_disconnect = shared.settings.library == Library::Usual;
+        if refreshes_on_disconnect && !matches!(self.refresh, Refresh::At(_)) {
             self.refresh = Refresh::At(now);
         }
         for awaited in connection.awaited {
             match awaited {
-                ExpectedReply::Slots if looks_again => {
+                ExpectedReply::Slots if refreshes_on_disconnect => {
                     self.refresh = Refresh::At(now + shared.settings.back_off);
                 }
                 ExpectedReply::Slots => self.refresh = Refresh::At(now),
-                ExpectedReply::Pong(place, number) => self.not_found(net, place, number),
-                ExpectedReply::Command(place, number) | ExpectedReply::Wait(place, number) => {
-                    self.unanswered(now, shared, place, number, why);
+                ExpectedReply::Pong(endpoint, number) => self.probe_failed(net, endpoint, number),
+                ExpectedReply::Command(endpoint, number) | ExpectedReply::Wait(endpoint, number) => {
+                    self.unanswered(now, shared, endpoint, number, why);
                 }
                 ExpectedReply::Asking => {}
             }
@@ -369,15 +369,15 @@ impl VirtualClient {
         &mut self,
         now: Time,
         shared: &mut Shared,
-        place: usize,
+        position: usize,
         number: u64,
         why: FailedCommand,
     ) {
-        let Some((command, to)) = self.current(place, number) else { return };
-        let ClientCommand { key, sent, was_told, is_read, .. } = *command;
-        let (pause, is_over) = match shared.settings.library {
+        let Some((command, to)) = self.current(position, number) else { return };
+        let ClientCommand { key, sent, is_routed: was_told, is_read, .. } = *command;
+        let (pause, is_exhausted) = match shared.settings.library {
             Library::Usual => {
-                (shared.settings.pause(command.retries), command.retries >= shared.settings.retries)
+                (shared.settings.retry_delay(command.retries), command.retries >= shared.settings.retries)
             }
             Library::RedisRbCluster if command.attempts > Library::ATTEMPTS / 2 => {
                 (Library::LATE_PAUSE, command.attempts >= Library::ATTEMPTS)
@@ -385,30 +385,30 @@ impl VirtualClient {
             Library::RedisRbCluster => (Span::ZERO, false),
         };
         command.retries += 1;
-        command.stage = CommandStage::Resting(now + pause);
-        command.was_told = false;
+        command.stage = CommandStage::BackingOff(now + pause);
+        command.is_routed = false;
         if shared.settings.library == Library::RedisRbCluster {
-            self.look_for_any_node(shared, place);
+            self.reset_probe_list(shared, position);
         }
-        shared.failed(key, WriteAttempt { sent, to, was_told }, is_read);
+        shared.record_failure(key, WriteAttempt { sent, to, is_routed: was_told }, is_read);
         if !is_read {
             match why {
                 FailedCommand::Unreachable => shared.tally.unreachable += 1,
                 FailedCommand::Lost => shared.tally.unanswered += 1,
             }
         }
-        if is_over {
-            self.fail(now, shared, place);
+        if is_exhausted {
+            self.fail(now, shared, position);
         }
     }
 
     /// Abandons a command and counts it as failed.
-    fn fail(&mut self, now: Time, shared: &mut Shared, place: usize) {
-        match self.commands[place].is_some_and(|command| command.is_read) {
+    fn fail(&mut self, now: Time, shared: &mut Shared, position: usize) {
+        match self.commands[position].is_some_and(|command| command.is_read) {
             true => shared.tally.failed_reads += 1,
             false => shared.tally.given_up += 1,
         }
-        self.conclude(now, shared, place);
+        self.finish(now, shared, position);
     }
 
     /// Recovers from a livelock by abandoning all commands and reconnecting after a delay.

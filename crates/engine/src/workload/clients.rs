@@ -4,25 +4,25 @@ use std::net::SocketAddr;
 
 use crate::network::NodeNo;
 use crate::workload::acks::AckLog;
-use crate::workload::alarms::Alarms;
-use crate::workload::books::{WriteAudit, WriteBooks};
+use crate::workload::timers::Alarms;
+use crate::workload::history::{WriteAudit, WriteHistory};
 use crate::workload::checks::Checks;
-use crate::workload::chronicle::DataChange;
+use crate::workload::change_log::DataChange;
 use crate::workload::client::VirtualClient;
 use crate::workload::outage::WriteOutages;
-use crate::workload::phrases::Phrases;
-use crate::workload::places::{PlaceBook, PlaceNo};
+use crate::workload::command_cache::CommandCache;
+use crate::workload::endpoints::{EndpointTable, EndpointNo};
 use crate::workload::settings::Settings;
 use crate::workload::shared::Shared;
 use crate::workload::summary::{ClientTally, Summary};
 use crate::workload::transport::Transport;
-use crate::world::{News, WorkloadClient, World};
+use crate::world::{ClientNotification, WorkloadClient, World};
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::Time;
 
 /// The number of wake-ups at one instant after which a client is considered livelocked. Most
 /// clients need at most two.
-const WAKES_AT_ONCE: u32 = 100;
+const MAX_WAKES_PER_INSTANT: u32 = 100;
 
 /// A set of simulated clients and their write history.
 #[derive(Debug)]
@@ -49,15 +49,15 @@ impl Workload {
         let count = settings.clients;
         let shared = Shared {
             number,
-            books: WriteBooks::new(&settings),
+            history: WriteHistory::new(&settings),
             acks: AckLog::default(),
             checks: Checks::default(),
-            phrases: Phrases::new(&settings),
+            commands: CommandCache::new(&settings),
             settings,
-            places: PlaceBook::new(addresses, members),
+            endpoints: EndpointTable::new(addresses, members),
             tally: ClientTally::default(),
             outages: WriteOutages::new(),
-            begins: false,
+            is_running: false,
         };
         let client = |client: u32| {
             // Subject 0 is reserved for the runner's own random choices.
@@ -76,17 +76,17 @@ impl Workload {
     /// Returns true if the clients are issuing new commands.
     #[must_use]
     pub fn is_running(&self) -> bool {
-        self.shared.begins
+        self.shared.is_running
     }
 
     pub fn start(&mut self, world: &World) {
-        self.shared.books.look_around(world);
+        self.shared.history.start(world);
         self.start_at(world.now());
     }
 
     /// Starts the clients without inspecting a world, for runs against real servers.
     pub fn start_at(&mut self, now: Time) {
-        self.shared.begins = true;
+        self.shared.is_running = true;
         for number in 0..self.clients.len() {
             self.clients[number].start(now);
             self.set_alarm(number);
@@ -95,7 +95,7 @@ impl Workload {
 
     /// Stops issuing new commands. In-flight commands run to completion.
     pub fn stop(&mut self) {
-        self.shared.begins = false;
+        self.shared.is_running = false;
         for number in 0..self.clients.len() {
             let alarm = self.clients[number].alarm(&self.shared);
             self.alarms.set(number, alarm);
@@ -135,11 +135,11 @@ impl Workload {
     }
 
     /// Delivers a connection event to a client.
-    pub fn hear(&mut self, net: &mut impl Transport, client: WorkloadClient, news: News) {
+    pub fn deliver(&mut self, net: &mut impl Transport, client: WorkloadClient, notification: ClientNotification) {
         let number = client.client as usize;
-        let connection = (PlaceNo(client.place), news.client);
-        net.react_to(news.during);
-        self.clients[number].hear(net, &mut self.shared, connection, news.event);
+        let connection = (EndpointNo(client.place), notification.client);
+        net.react_to(notification.during);
+        self.clients[number].deliver(net, &mut self.shared, connection, notification.event);
         self.set_alarm(number);
     }
 
@@ -151,7 +151,7 @@ impl Workload {
             && time <= net.now()
         {
             woken = if woken.0 == number { (number, woken.1 + 1) } else { (number, 1) };
-            if woken.1 > WAKES_AT_ONCE {
+            if woken.1 > MAX_WAKES_PER_INSTANT {
                 // Reset a livelocked client, or virtual time would never advance.
                 self.clients[number as usize].start_over(net, &mut self.shared);
             }
@@ -165,14 +165,14 @@ impl Workload {
         self.alarms.set(number, alarm);
     }
 
-    pub(crate) fn turn(&mut self, world: &World, at: Time, node: NodeNo, turn: DataChange) {
-        self.shared.books.turn(world, at, node, turn);
+    pub(crate) fn record_change(&mut self, world: &World, at: Time, node: NodeNo, record_change: DataChange) {
+        self.shared.history.record_change(world, at, node, record_change);
     }
 
     /// Audits the writes so far and returns the workload's summary.
     #[must_use]
     pub fn summary(&self, world: &World) -> Summary {
-        Summary::new(&self.shared, self.shared.books.verdict(world), world.now())
+        Summary::new(&self.shared, self.shared.history.audit(world), world.now())
     }
 
     /// Returns the summary for a run against real servers, along with the log needed to audit it.

@@ -5,7 +5,7 @@
 //! one writer and at most one command in flight, so a write is identified by its key and the value
 //! it returned.
 //!
-//! The audit compares this history with the nodes' data on demand ([`books`]). Each key's value is
+//! The audit compares this history with the nodes' data on demand ([`history`]). Each key's value is
 //! also recorded whenever a dataset diverges through a promotion, restart or flush, so every lost
 //! write can be attributed to an event ([`event`]).
 //!
@@ -17,17 +17,17 @@
 //! [`Workload`](sim_store::rng::Purpose::Workload) stream.
 
 mod acks;
-mod alarms;
-pub mod books;
+mod timers;
+pub mod history;
 mod checks;
-mod chronicle;
+mod change_log;
 mod client;
 mod clients;
-pub mod crew;
+pub mod groups;
 pub mod event;
 mod outage;
-mod phrases;
-mod places;
+mod command_cache;
+mod endpoints;
 pub mod settings;
 mod shared;
 mod slot_map;
@@ -35,9 +35,9 @@ pub mod summary;
 mod transport;
 
 pub use acks::AckLog;
-pub use books::Loss;
+pub use history::Loss;
 pub use clients::Workload;
-pub use crew::ClientGroups;
+pub use groups::ClientGroups;
 pub use event::{Cause, Event};
 pub use outage::Outage;
 pub use settings::{Library, Pace, Quorum, Settings, Write};

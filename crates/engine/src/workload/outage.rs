@@ -8,7 +8,7 @@
 //! Clients only touch some slots, so each result applies to the whole range that the slot map
 //! assigns to that master. A client that cannot reach any node counts as failing on all slots.
 
-use crate::workload::places::PlaceNo;
+use crate::workload::endpoints::EndpointNo;
 use sim_store::slot::{SLOTS, Slot};
 use sim_store::time::Time;
 
@@ -37,10 +37,10 @@ impl Outage {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct WriteAttempt {
     pub(crate) sent: Time,
-    pub(crate) to: PlaceNo,
+    pub(crate) to: EndpointNo,
     /// Whether the write was routed by the slot map or a redirection, rather than sent to a random
     /// node.
-    pub(crate) was_told: bool,
+    pub(crate) is_routed: bool,
 }
 
 /// A slot range whose availability is tracked as a unit.
@@ -49,13 +49,13 @@ struct SlotGroup {
     first: u16,
     last: u16,
     /// The endpoint that last served a write in this range.
-    by: Option<PlaceNo>,
+    by: Option<EndpointNo>,
     /// Whether a write to that endpoint has failed since.
     has_failed: bool,
     /// The time of the last successful write.
     served: Time,
     /// The send time of the first write to fail since the last success.
-    out: Option<Time>,
+    failing_since: Option<Time>,
 }
 
 /// The availability of every slot range, and the completed outages.
@@ -63,8 +63,8 @@ struct SlotGroup {
 pub(crate) struct WriteOutages {
     ranges: Vec<SlotGroup>,
     /// The slot ranges in the most recent slot map.
-    told: Vec<(u16, u16)>,
-    over: Vec<Outage>,
+    slot_map: Vec<(u16, u16)>,
+    completed: Vec<Outage>,
 }
 
 impl WriteOutages {
@@ -75,29 +75,29 @@ impl WriteOutages {
             by: None,
             has_failed: false,
             served: Time::ZERO,
-            out: None,
+            failing_since: None,
         };
-        WriteOutages { ranges: vec![all], told: Vec::new(), over: Vec::new() }
+        WriteOutages { ranges: vec![all], slot_map: Vec::new(), completed: Vec::new() }
     }
 
     /// Regroups the ranges to match a new slot map. A range in an outage stays separate until it
     /// recovers.
-    pub(crate) fn divide(&mut self, told: Vec<(u16, u16)>) {
-        if told == self.told && told.len() == self.ranges.len() {
+    pub(crate) fn regroup(&mut self, slot_map: Vec<(u16, u16)>) {
+        if slot_map == self.slot_map && slot_map.len() == self.ranges.len() {
             return;
         }
         let old = std::mem::take(&mut self.ranges);
-        let mut rest = old.iter().peekable();
-        for &(first, last) in &told {
+        let mut remaining = old.iter().peekable();
+        for &(first, last) in &slot_map {
             let begin = self.ranges.len();
-            while let Some(range) = rest.peek().filter(|range| range.first <= last) {
+            while let Some(range) = remaining.peek().filter(|range| range.first <= last) {
                 let piece = SlotGroup {
                     first: range.first.max(first),
                     last: range.last.min(last),
                     ..**range
                 };
                 match self.ranges[begin..].last_mut() {
-                    Some(before) if before.out == piece.out => {
+                    Some(before) if before.failing_since == piece.failing_since => {
                         let (first, last) = (before.first, piece.last);
                         let later = if piece.served > before.served { piece } else { *before };
                         *before = SlotGroup { first, last, ..later };
@@ -107,10 +107,10 @@ impl WriteOutages {
                 if range.last > last {
                     break;
                 }
-                rest.next();
+                remaining.next();
             }
         }
-        self.told = told;
+        self.slot_map = slot_map;
     }
 
     #[inline]
@@ -119,52 +119,52 @@ impl WriteOutages {
         &mut self.ranges[at]
     }
 
-    pub(crate) fn failed(&mut self, slot: Slot, WriteAttempt { sent, to, was_told }: WriteAttempt) {
+    pub(crate) fn failed(&mut self, slot: Slot, WriteAttempt { sent, to, is_routed: got_reply }: WriteAttempt) {
         let range = self.range(slot);
-        if sent >= range.served && was_told {
+        if sent >= range.served && got_reply {
             range.has_failed |= range.by.is_none_or(|by| by == to);
-            range.out = Some(range.out.map_or(sent, |first| first.min(sent)));
+            range.failing_since = Some(range.failing_since.map_or(sent, |first| first.min(sent)));
         }
     }
 
     #[inline]
-    pub(crate) fn succeeded(&mut self, slot: Slot, by: PlaceNo, now: Time) {
+    pub(crate) fn succeeded(&mut self, slot: Slot, by: EndpointNo, now: Time) {
         let range = self.range(slot);
         range.served = now;
-        let Some(from) = range.out.take() else {
+        let Some(from) = range.failing_since.take() else {
             range.by = Some(by);
             return;
         };
         let has_failed = std::mem::take(&mut range.has_failed);
         if range.by.replace(by) != Some(by) || has_failed {
             let outage = range.outage(from, now, true);
-            self.over.push(outage);
+            self.completed.push(outage);
         }
     }
 
     /// Marks all slots as failing because clients have been unable to reach any node since the
     /// given time.
-    pub(crate) fn none_is_reached(&mut self, since: Time) {
+    pub(crate) fn mark_all_unreachable(&mut self, since: Time) {
         for range in &mut self.ranges {
             let since = since.max(range.served);
             range.has_failed = true;
-            range.out = Some(range.out.map_or(since, |first| first.min(since)));
+            range.failing_since = Some(range.failing_since.map_or(since, |first| first.min(since)));
         }
     }
 
     /// Closes any open outages when the clients stop.
     pub(crate) fn end(&mut self, now: Time) {
-        self.over = self.until(now);
+        self.completed = self.until(now);
         for range in &mut self.ranges {
-            (range.served, range.out, range.has_failed) = (now, None, false);
+            (range.served, range.failing_since, range.has_failed) = (now, None, false);
         }
     }
 
     /// Returns all outages up to `now`, ordered by start time.
     pub(crate) fn until(&self, now: Time) -> Vec<Outage> {
         let open =
-            self.ranges.iter().filter_map(|range| Some(range.outage(range.out?, now, false)));
-        let mut all: Vec<Outage> = self.over.iter().copied().chain(open).collect();
+            self.ranges.iter().filter_map(|range| Some(range.outage(range.failing_since?, now, false)));
+        let mut all: Vec<Outage> = self.completed.iter().copied().chain(open).collect();
         all.sort_by_key(|outage| (outage.from, outage.first));
         all
     }
@@ -185,28 +185,28 @@ mod tests {
         Slot::new(number).unwrap()
     }
 
-    const A: PlaceNo = PlaceNo(0);
-    const B: PlaceNo = PlaceNo(1);
+    const A: EndpointNo = EndpointNo(0);
+    const B: EndpointNo = EndpointNo(1);
 
     /// Returns a routed write attempt to endpoint A.
     fn at(sent: u64) -> WriteAttempt {
-        WriteAttempt { sent: Time(sent), to: A, was_told: true }
+        WriteAttempt { sent: Time(sent), to: A, is_routed: true }
     }
 
     /// Returns a tracker for a cluster with two masters.
     fn outages() -> WriteOutages {
         let mut outages = WriteOutages::new();
-        outages.divide(vec![(0, 99), (100, 16_383)]);
+        outages.regroup(vec![(0, 99), (100, 16_383)]);
         outages
     }
 
     fn spans(outages: &WriteOutages, now: u64) -> Vec<(u16, u16, u64, u64, bool)> {
-        let span = |its: Outage| (its.first, its.last, its.from.0, its.to.0, its.recovered);
+        let span = |outage: Outage| (outage.first, outage.last, outage.from.0, outage.to.0, outage.recovered);
         outages.until(Time(now)).into_iter().map(span).collect()
     }
 
     #[test]
-    fn an_outage_lasts_from_the_first_write_that_failed_to_the_next_that_did_not() {
+    fn outage_spans_first_failure_to_next_success() {
         let mut outages = outages();
         outages.failed(slot(5), at(10));
         outages.failed(slot(6), at(20));
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_that_is_noticed_after_somebody_was_served_is_none_of_the_slots() {
+    fn failure_sent_before_last_success_is_ignored() {
         let mut outages = outages();
         outages.succeeded(slot(5), A, Time(30));
         outages.failed(slot(6), at(20));
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_a_node_that_has_the_slots_no_more_finds_no_outage() {
+    fn stale_routing_is_not_an_outage() {
         let mut outages = outages();
         outages.succeeded(slot(5), A, Time(10));
         outages.failed(slot(5), at(20));
@@ -240,8 +240,8 @@ mod tests {
         outages.failed(slot(6), at(40));
         outages.succeeded(slot(5), B, Time(45));
         assert_eq!(spans(&outages, 60), [(0, 99, 20, 30, true)]);
-        outages.failed(slot(7), WriteAttempt { sent: Time(50), to: B, was_told: false });
-        outages.failed(slot(8), WriteAttempt { sent: Time(55), to: B, was_told: true });
+        outages.failed(slot(7), WriteAttempt { sent: Time(50), to: B, is_routed: false });
+        outages.failed(slot(8), WriteAttempt { sent: Time(55), to: B, is_routed: true });
         outages.succeeded(slot(5), B, Time(60));
         outages.failed(slot(8), at(70));
         outages.succeeded(slot(5), A, Time(80));
@@ -250,18 +250,18 @@ mod tests {
     }
 
     #[test]
-    fn all_slots_are_out_while_no_node_is_reached_although_nothing_is_sent() {
+    fn unreachable_cluster_is_an_outage_of_all_slots() {
         let mut outages = outages();
         outages.succeeded(slot(5), A, Time(10));
         outages.succeeded(slot(200), B, Time(30));
-        outages.none_is_reached(Time(20));
-        outages.none_is_reached(Time(25));
+        outages.mark_all_unreachable(Time(20));
+        outages.mark_all_unreachable(Time(25));
         outages.succeeded(slot(5), A, Time(50));
         assert_eq!(spans(&outages, 60), [(0, 99, 20, 50, true), (100, 16_383, 30, 60, false)]);
     }
 
     #[test]
-    fn who_has_stopped_trying_has_no_outage_any_more() {
+    fn stopping_clients_ends_open_outages() {
         let mut outages = outages();
         outages.failed(slot(5), at(10));
         outages.end(Time(20));
@@ -271,15 +271,15 @@ mod tests {
     }
 
     #[test]
-    fn slots_that_have_moved_fare_as_those_of_their_new_master() {
+    fn migrated_slots_join_their_new_range() {
         let mut outages = outages();
-        outages.divide(vec![(0, 49), (50, 99), (100, 16_383)]);
+        outages.regroup(vec![(0, 49), (50, 99), (100, 16_383)]);
         outages.failed(slot(60), at(10));
         // The slots move back during the outage.
-        outages.divide(vec![(0, 99), (100, 16_383)]);
+        outages.regroup(vec![(0, 99), (100, 16_383)]);
         outages.succeeded(slot(10), A, Time(20));
         outages.succeeded(slot(60), A, Time(30));
-        outages.divide(vec![(0, 99), (100, 16_383)]);
+        outages.regroup(vec![(0, 99), (100, 16_383)]);
         outages.failed(slot(10), at(40));
         outages.succeeded(slot(60), A, Time(50));
         assert_eq!(spans(&outages, 60), [(50, 99, 10, 30, true), (0, 99, 40, 50, true)]);
@@ -305,7 +305,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_outages_of_a_slot_never_overlap_and_stand_in_their_order(
+        fn outages_are_sorted_and_never_overlap(
             steps in prop::collection::vec((step(), 0..10_u64), 1..100)
         ) {
             let (mut outages, mut now) = (WriteOutages::new(), 0);
@@ -315,7 +315,7 @@ mod tests {
                     Step::Divide(firsts) => {
                         let ends = firsts.iter().map(|first| first - 1).chain([SLOTS - 1]);
                         let firsts = [0].into_iter().chain(firsts.iter().copied());
-                        outages.divide(firsts.zip(ends).collect());
+                        outages.regroup(firsts.zip(ends).collect());
                     }
                     Step::Fail(number, ago) => {
                         outages.failed(slot(number), at(now.saturating_sub(ago)));

@@ -121,7 +121,7 @@ impl Settings {
 
     /// Returns the backoff delay for a zero-based retry number.
     #[must_use]
-    pub fn pause(&self, attempt: u32) -> Span {
+    pub fn retry_delay(&self, attempt: u32) -> Span {
         let doubled = self.back_off.0.saturating_mul(1 << attempt.min(20));
         Span(doubled.min(Settings::BACK_OFF_MAX.0.max(self.back_off.0)))
     }

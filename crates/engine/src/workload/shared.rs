@@ -2,11 +2,11 @@
 
 use crate::network::{NodeNo, Site};
 use crate::workload::acks::AckLog;
-use crate::workload::books::{AckedValue, KeyNo, WriteBooks};
+use crate::workload::history::{AckedValue, KeyNo, WriteHistory};
 use crate::workload::checks::Checks;
 use crate::workload::outage::{WriteAttempt, WriteOutages};
-use crate::workload::phrases::Phrases;
-use crate::workload::places::{PlaceBook, PlaceNo, knows_slots};
+use crate::workload::command_cache::CommandCache;
+use crate::workload::endpoints::{EndpointTable, EndpointNo, knows_slots};
 use crate::workload::settings::Settings;
 use crate::workload::summary::ClientTally;
 use crate::workload::transport::Transport;
@@ -17,39 +17,39 @@ pub(crate) struct Shared {
     /// The workload's index in `ClientGroups`.
     pub(crate) number: u32,
     pub(crate) settings: Settings,
-    pub(crate) places: PlaceBook,
-    pub(crate) books: WriteBooks,
+    pub(crate) endpoints: EndpointTable,
+    pub(crate) history: WriteHistory,
     /// Used instead of `books` when running against real servers.
     pub(crate) acks: AckLog,
     pub(crate) checks: Checks,
-    pub(crate) phrases: Phrases,
+    pub(crate) commands: CommandCache,
     pub(crate) tally: ClientTally,
     pub(crate) outages: WriteOutages,
     /// Whether clients may start new commands.
-    pub(crate) begins: bool,
+    pub(crate) is_running: bool,
 }
 
 impl Shared {
     /// Records a write acknowledged by the node at the given endpoint.
-    pub(crate) fn acknowledged(
+    pub(crate) fn record_ack(
         &mut self,
         net: &impl Transport,
         key: KeyNo,
         written: AckedValue,
-        at: PlaceNo,
+        at: EndpointNo,
     ) {
         self.tally.acknowledged += 1;
-        self.outages.succeeded(self.books.slot(key), at, net.now());
+        self.outages.succeeded(self.history.slot(key), at, net.now());
         match net.world() {
             Some(world) => {
-                if let Some(by) = self.places.node_at(world, at) {
-                    self.books.acknowledged(world, key, written, by);
+                if let Some(by) = self.endpoints.node_at(world, at) {
+                    self.history.record_ack(world, key, written, by);
                 }
             }
-            None => self.acks.acknowledge(self.books.name(key), written.value),
+            None => self.acks.acknowledge(self.history.name(key), written.value),
         }
         if self.settings.checks {
-            self.checks.told(key, written.value);
+            self.checks.record_ack(key, written.value);
         }
     }
 
@@ -57,14 +57,14 @@ impl Shared {
     /// servers.
     pub(crate) fn can_reach_a_node(&self, net: &impl Transport) -> bool {
         let Some(world) = net.world() else { return true };
-        let clients = self.settings.site.gate();
+        let clients = self.settings.site.routing_site();
         let is_open = |node: NodeNo| {
             let (node, graph) = (Site::Node(node), world.graph());
             ![(clients, node), (node, clients)]
                 .iter()
                 .any(|&(from, to)| graph.between(from, to).is_closed())
         };
-        self.places.members().iter().any(|&node| {
+        self.endpoints.members().iter().any(|&node| {
             world.status(node) == ProcessStatus::Running
                 && is_open(node)
                 && world.node(node).is_some_and(knows_slots)
@@ -73,21 +73,21 @@ impl Shared {
 
     /// Records a failed command for outage tracking. A failed read only counts if it is the check
     /// before a write.
-    pub(crate) fn failed(&mut self, key: KeyNo, attempt: WriteAttempt, is_read: bool) {
+    pub(crate) fn record_failure(&mut self, key: KeyNo, attempt: WriteAttempt, is_read: bool) {
         if !is_read || self.settings.checks {
-            self.outages.failed(self.books.slot(key), attempt);
+            self.outages.failed(self.history.slot(key), attempt);
         }
     }
 
     /// Records a command that got an error reply.
-    pub(crate) fn refused(
+    pub(crate) fn record_error(
         &mut self,
         key: KeyNo,
         attempt: WriteAttempt,
         is_read: bool,
         error: &str,
     ) {
-        self.failed(key, attempt, is_read);
+        self.record_failure(key, attempt, is_read);
         if is_read {
             self.tally.failed_reads += 1;
             return;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::workload::places::{PlaceBook, PlaceNo};
+use crate::workload::endpoints::{EndpointTable, EndpointNo};
 use sim_store::resp::Reply;
 use sim_store::slot::{SLOTS, Slot};
 
@@ -10,42 +10,42 @@ use sim_store::slot::{SLOTS, Slot};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClientSlotMap {
     /// The ranges from the last `CLUSTER SLOTS` reply, in ascending order.
-    told: Vec<PlacedRange>,
+    ranges: Vec<EndpointRange>,
     /// Per-slot overrides from redirections since that reply.
-    since: BTreeMap<Slot, PlaceNo>,
+    overrides: BTreeMap<Slot, EndpointNo>,
 }
 
 /// A slot range and the endpoint that serves it.
 #[derive(Debug, Clone, Copy)]
-struct PlacedRange {
+struct EndpointRange {
     first: Slot,
     last: Slot,
-    master: PlaceNo,
+    master: EndpointNo,
 }
 
 impl ClientSlotMap {
     #[inline]
-    pub(crate) fn get(&self, slot: Slot) -> Option<PlaceNo> {
-        if let Some(&place) = self.since.get(&slot) {
-            return Some(place);
+    pub(crate) fn get(&self, slot: Slot) -> Option<EndpointNo> {
+        if let Some(&endpoint) = self.overrides.get(&slot) {
+            return Some(endpoint);
         }
-        let range = self.told.get(self.told.partition_point(|range| range.last < slot))?;
+        let range = self.ranges.get(self.ranges.partition_point(|range| range.last < slot))?;
         (range.first <= slot).then_some(range.master)
     }
 
-    pub(crate) fn set(&mut self, slot: Slot, place: PlaceNo) {
-        self.since.insert(slot, place);
+    pub(crate) fn set(&mut self, slot: Slot, endpoint: EndpointNo) {
+        self.overrides.insert(slot, endpoint);
     }
 
     /// Replaces the map with a `CLUSTER SLOTS` reply. Returns false if the reply is not an array or
     /// has no valid ranges.
-    pub(crate) fn learn(&mut self, reply: &Reply, places: &mut PlaceBook, from: PlaceNo) -> bool {
+    pub(crate) fn update(&mut self, reply: &Reply, endpoints: &mut EndpointTable, from: EndpointNo) -> bool {
         let Reply::Array(ranges) = reply else { return false };
-        self.since.clear();
-        self.told.clear();
-        self.told.extend(ranges.iter().filter_map(|range| read_range(range, places, from)));
-        self.told.sort_unstable_by_key(|range| range.first);
-        !self.told.is_empty()
+        self.overrides.clear();
+        self.ranges.clear();
+        self.ranges.extend(ranges.iter().filter_map(|range| read_range(range, endpoints, from)));
+        self.ranges.sort_unstable_by_key(|range| range.first);
+        !self.ranges.is_empty()
     }
 
     /// Returns the maximal slot ranges that map to a single endpoint or to none, ignoring
@@ -53,7 +53,7 @@ impl ClientSlotMap {
     pub(crate) fn runs(&self) -> Vec<(u16, u16)> {
         let mut runs: Vec<(u16, u16)> = Vec::new();
         let (mut next, mut before) = (0, None);
-        for &PlacedRange { first, last, master } in &self.told {
+        for &EndpointRange { first, last, master } in &self.ranges {
             let (first, last) = (first.number(), last.number());
             if next < first {
                 runs.push((next, first - 1));
@@ -72,7 +72,7 @@ impl ClientSlotMap {
     }
 }
 
-fn read_range(range: &Reply, places: &mut PlaceBook, from: PlaceNo) -> Option<PlacedRange> {
+fn read_range(range: &Reply, endpoints: &mut EndpointTable, from: EndpointNo) -> Option<EndpointRange> {
     let Reply::Array(parts) = range else { return None };
     let [Reply::Int(first), Reply::Int(last), Reply::Array(master), ..] = parts.as_slice() else {
         return None;
@@ -80,17 +80,17 @@ fn read_range(range: &Reply, places: &mut PlaceBook, from: PlaceNo) -> Option<Pl
     let [host, port, ..] = master.as_slice() else { return None };
     let slot = |number: i64| u16::try_from(number).ok().and_then(Slot::new);
     let (first, last) = (slot(*first)?, slot(*last)?);
-    let master = if first <= last { places.told(host, port, from)? } else { return None };
-    Some(PlacedRange { first, last, master })
+    let master = if first <= last { endpoints.resolve_reply(host, port, from)? } else { return None };
+    Some(EndpointRange { first, last, master })
 }
 
 /// A redirection parsed from an error reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Redirection {
     /// The slot has moved permanently.
-    Moved(Slot, PlaceNo),
+    Moved(Slot, EndpointNo),
     /// Only the next command should go to the given endpoint.
-    Ask(PlaceNo),
+    Ask(EndpointNo),
     /// The command should be retried later on the same node.
     TryAgain,
 }
@@ -98,8 +98,8 @@ pub(crate) enum Redirection {
 /// Parses an error reply as a redirection, if it is one.
 pub(crate) fn redirection(
     error: &str,
-    places: &mut PlaceBook,
-    from: PlaceNo,
+    endpoints: &mut EndpointTable,
+    from: EndpointNo,
 ) -> Option<Redirection> {
     let mut words = error.split(' ');
     let code = words.next()?;
@@ -111,7 +111,7 @@ pub(crate) fn redirection(
     }
     let slot = words.next()?.parse().ok().and_then(Slot::new)?;
     let (host, port) = words.next()?.rsplit_once(':')?;
-    let to = places.named(host, port.parse().ok()?, from)?;
+    let to = endpoints.resolve(host, port.parse().ok()?, from)?;
     Some(if code == "MOVED" { Redirection::Moved(slot, to) } else { Redirection::Ask(to) })
 }
 
@@ -122,11 +122,11 @@ mod tests {
     use super::*;
     use crate::network::NodeNo;
 
-    const FIRST: PlaceNo = PlaceNo(0);
+    const FIRST: EndpointNo = EndpointNo(0);
 
-    fn places() -> PlaceBook {
+    fn places() -> EndpointTable {
         let address = |number: u16| SocketAddr::from(([127, 0, 0, 1], 7000 + number));
-        PlaceBook::new(&[0, 1, 2].map(address), &[0, 1, 2].map(NodeNo))
+        EndpointTable::new(&[0, 1, 2].map(address), &[0, 1, 2].map(NodeNo))
     }
 
     fn range(first: i64, last: i64, port: i64) -> Reply {
@@ -135,52 +135,52 @@ mod tests {
     }
 
     #[test]
-    fn the_reply_to_cluster_slots_replaces_the_map() {
+    fn cluster_slots_reply_replaces_map() {
         let mut map = ClientSlotMap::default();
-        map.set(Slot::new(16_000).unwrap(), PlaceNo(2));
+        map.set(Slot::new(16_000).unwrap(), EndpointNo(2));
         let reply = Reply::Array(vec![range(0, 99, 7000), range(100, 150, 7001)]);
-        assert!(map.learn(&reply, &mut places(), FIRST));
-        assert_eq!(map.get(Slot::new(100).unwrap()), Some(PlaceNo(1)));
+        assert!(map.update(&reply, &mut places(), FIRST));
+        assert_eq!(map.get(Slot::new(100).unwrap()), Some(EndpointNo(1)));
         assert_eq!(map.get(Slot::new(16_000).unwrap()), None);
         assert_eq!(map.runs(), [(0, 99), (100, 150), (151, 16_383)]);
-        assert!(!map.learn(&Reply::err("no"), &mut places(), FIRST));
-        assert_eq!(map.get(Slot::new(100).unwrap()), Some(PlaceNo(1)));
-        assert!(!map.learn(&Reply::Array(vec![range(0, 20_000, 7000)]), &mut places(), FIRST));
+        assert!(!map.update(&Reply::err("no"), &mut places(), FIRST));
+        assert_eq!(map.get(Slot::new(100).unwrap()), Some(EndpointNo(1)));
+        assert!(!map.update(&Reply::Array(vec![range(0, 20_000, 7000)]), &mut places(), FIRST));
     }
 
     #[test]
-    fn what_a_redirection_tells_holds_until_the_next_reply() {
+    fn override_lasts_until_next_refresh() {
         let mut map = ClientSlotMap::default();
         let reply = Reply::Array(vec![range(100, 150, 7001), range(0, 99, 7000)]);
-        assert!(map.learn(&reply, &mut places(), FIRST));
+        assert!(map.update(&reply, &mut places(), FIRST));
         let slot = |number| Slot::new(number).unwrap();
-        map.set(slot(120), PlaceNo(2));
+        map.set(slot(120), EndpointNo(2));
         let nodes = [99, 100, 119, 120, 121, 151].map(|number| map.get(slot(number)));
-        let [zero, one, two] = [0, 1, 2].map(|place| Some(PlaceNo(place)));
+        let [zero, one, two] = [0, 1, 2].map(|endpoint| Some(EndpointNo(endpoint)));
         assert_eq!(nodes, [zero, one, one, two, one, None]);
-        assert!(map.learn(&reply, &mut places(), FIRST));
+        assert!(map.update(&reply, &mut places(), FIRST));
         assert_eq!(map.get(slot(120)), one);
         let reply = [(5, 9, 7000), (10, 20, 7000), (21, 22, 7001), (30, 16_383, 7001)];
         let reply = reply.map(|(first, last, port)| range(first, last, port));
-        assert!(map.learn(&Reply::Array(reply.into()), &mut places(), FIRST));
+        assert!(map.update(&Reply::Array(reply.into()), &mut places(), FIRST));
         assert_eq!(map.runs(), [(0, 4), (5, 20), (21, 22), (23, 29), (30, 16_383)]);
     }
 
     #[test]
-    fn errors_that_redirect_are_recognised() {
+    fn parses_redirections() {
         let read = |error| redirection(error, &mut places(), FIRST);
         let slot = Slot::new(5).unwrap();
-        assert_eq!(read("MOVED 5 127.0.0.1:7001"), Some(Redirection::Moved(slot, PlaceNo(1))));
-        assert_eq!(read("ASK 5 127.0.0.1:7002"), Some(Redirection::Ask(PlaceNo(2))));
+        assert_eq!(read("MOVED 5 127.0.0.1:7001"), Some(Redirection::Moved(slot, EndpointNo(1))));
+        assert_eq!(read("ASK 5 127.0.0.1:7002"), Some(Redirection::Ask(EndpointNo(2))));
         assert_eq!(read("TRYAGAIN Multiple keys"), Some(Redirection::TryAgain));
         assert_eq!(
             read("MOVED 5 :7001"),
-            Some(Redirection::Moved(slot, PlaceNo(1))),
+            Some(Redirection::Moved(slot, EndpointNo(1))),
             "an empty host should mean the replying host"
         );
         assert_eq!(
             read("MOVED 5 10.0.0.9:9999"),
-            Some(Redirection::Moved(slot, PlaceNo(3))),
+            Some(Redirection::Moved(slot, EndpointNo(3))),
             "an unknown address should get a new index"
         );
         assert_eq!(read("CLUSTERDOWN The cluster is down"), None);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::workload::books::{Loss, WriteAudit};
+use crate::workload::history::{Loss, WriteAudit};
 use crate::workload::event::{Cause, Event};
 use crate::workload::outage::Outage;
 use crate::workload::shared::Shared;
@@ -145,20 +145,20 @@ impl Figure {
 }
 
 impl Summary {
-    pub(crate) fn new(shared: &Shared, verdict: WriteAudit, now: Time) -> Summary {
-        let (tally, books) = (&shared.tally, &shared.books);
+    pub(crate) fn new(shared: &Shared, audit: WriteAudit, now: Time) -> Summary {
+        let (tally, history) = (&shared.tally, &shared.history);
         Summary {
             name: shared.settings.name.clone(),
             writes: tally.writes,
             acknowledged: tally.acknowledged,
-            kept: verdict.kept,
-            unknown: verdict.unknown,
+            kept: audit.kept,
+            unknown: audit.unknown,
             refused: tally.refused.clone(),
             too_few_replicas: tally.too_few_replicas,
             unanswered: tally.unanswered,
             unreachable: tally.unreachable,
             given_up: tally.given_up,
-            applied: verdict.applied,
+            applied: audit.applied,
             reads: tally.reads,
             failed_reads: tally.failed_reads,
             stale_reads: tally.stale_reads,
@@ -166,15 +166,15 @@ impl Summary {
             noticed_applied: shared.checks.applied,
             redirections: tally.redirections,
             refreshes: tally.refreshes,
-            failovers: books.failovers,
-            events: verdict.events,
-            losses: verdict.losses,
+            failovers: history.failovers,
+            events: audit.events,
+            losses: audit.losses,
             outages: shared.outages.until(now),
         }
     }
 
-    fn lost_by(&self, is_it: impl Fn(Cause) -> bool) -> u64 {
-        self.events.iter().filter(|event| is_it(event.cause)).map(|event| event.lost).sum()
+    fn lost_by(&self, matches_cause: impl Fn(Cause) -> bool) -> u64 {
+        self.events.iter().filter(|event| matches_cause(event.cause)).map(|event| event.lost).sum()
     }
 
     /// Returns the duration of the longest outage.

@@ -17,7 +17,7 @@ impl<P: Program> World<P> {
             return Err(FaultError::AlreadyRunning);
         }
         self.check_address(node, SocketAddr::new(ip, port))?;
-        self.interfere(&Fault::Move(node, SocketAddr::new(ip, port)));
+        self.begin_fault(&Fault::Move(node, SocketAddr::new(ip, port)));
         let setup = &mut self.machines[node.index()].setup;
         setup.ip = ip;
         setup.config.port = port;

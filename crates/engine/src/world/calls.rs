@@ -21,9 +21,9 @@ impl<P: Program> World<P> {
         let call = SyncCall {
             link,
             connected: false,
-            written_blindly: false,
+            connect_timed_out: false,
             timeout,
-            limit: 0,
+            timeout_id: 0,
             expected: requests.len(),
             replies: Vec::new(),
         };
@@ -33,17 +33,17 @@ impl<P: Program> World<P> {
         for request in requests {
             self.transmit(link, Message::Request(request.into()));
         }
-        self.set_time_limit(node);
+        self.reset_call_timeout(node);
     }
 
     /// Restarts the timeout for the next step of a call.
-    fn set_time_limit(&mut self, node: NodeNo) {
+    fn reset_call_timeout(&mut self, node: NodeNo) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         let Busy::Calling(call) = &mut running.busy else { return };
         running.call_timeouts += 1;
-        call.limit = running.call_timeouts;
-        let (timeout, limit) = (call.timeout, call.limit);
-        self.due_in(node, timeout, ProcessTimer::CallTimeout(limit));
+        call.timeout_id = running.call_timeouts;
+        let (timeout, limit) = (call.timeout, call.timeout_id);
+        self.set_timer(node, timeout, ProcessTimer::CallTimeout(limit));
     }
 
     fn calling(&mut self, node: NodeNo) -> Option<&mut SyncCall> {
@@ -56,11 +56,11 @@ impl<P: Program> World<P> {
     pub(super) fn call_connected(&mut self, node: NodeNo) {
         let Some(call) = self.calling(node) else { return };
         call.connected = true;
-        self.set_time_limit(node);
+        self.reset_call_timeout(node);
     }
 
     /// Handles a message on the connection of a blocking call.
-    pub(super) fn answer(&mut self, node: NodeNo, link: LinkId, message: Message) {
+    pub(super) fn call_message(&mut self, node: NodeNo, link: LinkId, message: Message) {
         self.fingerprint.absorb_event(EventTag::CallAnswer, link.0);
         let Some(call) = self.calling(node) else { return };
         match message {
@@ -70,7 +70,7 @@ impl<P: Program> World<P> {
                     self.close(link);
                     self.end_call(node, None);
                 } else {
-                    self.set_time_limit(node);
+                    self.reset_call_timeout(node);
                 }
             }
             _ => {
@@ -83,13 +83,13 @@ impl<P: Program> World<P> {
     pub(super) fn call_timeout(&mut self, node: NodeNo, limit: u32) {
         self.fingerprint.absorb_event(EventTag::CallTimeout, node.0);
         let Some(call) = self.calling(node) else { return };
-        if call.limit != limit {
+        if call.timeout_id != limit {
             return;
         }
-        if !call.connected && !call.written_blindly {
+        if !call.connected && !call.connect_timed_out {
             // Redis does not notice the connect timeout, and waits a second time in the write.
-            call.written_blindly = true;
-            return self.set_time_limit(node);
+            call.connect_timed_out = true;
+            return self.reset_call_timeout(node);
         }
         let error = if call.connected { CallError::Timeout } else { CallError::Connect };
         let link = call.link;
@@ -104,8 +104,8 @@ impl<P: Program> World<P> {
             Busy::Calling(call) => call.replies,
             _ => Vec::new(),
         };
-        let arrived = ProcessInput::CallDone(CallResult { replies, error });
-        running.inbox.push_front(Pending { id: self.current, cause: self.cause, arrived });
+        let input = ProcessInput::CallDone(CallResult { replies, error });
+        running.inbox.push_front(Pending { id: self.current, cause: self.cause, input });
         self.wake(node);
     }
 }

@@ -14,8 +14,8 @@ pub use crate::network::ClientNo;
 
 use crate::network::message::{Kind, Message};
 use crate::network::{Dial, Probe, Site};
-use crate::world::fingerprint::{EventTag, OutsideTag};
-use crate::world::{BudgetSpent, Program, What, World};
+use crate::world::fingerprint::{EventTag, ExternalTag};
+use crate::world::{BudgetSpent, Program, RecordPayload, World};
 use sim_node::effect::LinkId;
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::{Args, Reply};
@@ -61,7 +61,7 @@ pub enum ClientOwner {
 
 /// A client event waiting to be delivered to the connection's owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct News {
+pub struct ClientNotification {
     pub client: ClientNo,
     pub event: ClientEvent,
     /// The simulation event that produced this one. The owner passes it to [`World::react_to`]
@@ -76,7 +76,7 @@ pub(crate) struct OpenClients {
     /// The total number of clients created.
     opened: u32,
     /// The undelivered events of owned connections.
-    news: VecDeque<(ClientOwner, News)>,
+    notifications: VecDeque<(ClientOwner, ClientNotification)>,
     /// The cause to record for client actions, which is only valid at the stored time.
     reason: (Time, EventId),
     /// The total number of client events.
@@ -89,31 +89,31 @@ struct OpenClient {
     link: Option<LinkId>,
     /// The real source port of an external client.
     port: Option<u16>,
-    kept: Kept,
+    sink: ClientEventSink,
 }
 
 impl OpenClient {
     /// Returns true if the connection is closed and all of its events have been consumed.
-    fn is_over(&self) -> bool {
-        let is_told = match &self.kept {
-            Kept::Mailbox(events) => events.is_empty(),
-            Kept::News(_) => true,
+    fn is_finished(&self) -> bool {
+        let is_drained = match &self.sink {
+            ClientEventSink::Mailbox(events) => events.is_empty(),
+            ClientEventSink::Owner(_) => true,
         };
-        self.link.is_none() && is_told
+        self.link.is_none() && is_drained
     }
 }
 
 impl OpenClients {
     /// Applies a function to a client, and removes the client if it is finished.
     #[inline]
-    fn touch<T>(
+    fn update<T>(
         &mut self,
         client: ClientNo,
-        what: impl FnOnce(&mut OpenClient) -> Option<T>,
+        action: impl FnOnce(&mut OpenClient) -> Option<T>,
     ) -> Option<T> {
-        let its = self.present.get_mut(&client)?;
-        let outcome = what(its);
-        if its.is_over() {
+        let state = self.present.get_mut(&client)?;
+        let outcome = action(state);
+        if state.is_finished() {
             self.present.remove(&client);
         }
         outcome
@@ -122,11 +122,11 @@ impl OpenClients {
 
 /// The destination of a client's events.
 #[derive(Debug, Clone)]
-enum Kept {
+enum ClientEventSink {
     /// Events are queued for `client_take`, each with its causing event.
     Mailbox(VecDeque<(EventId, ClientEvent)>),
     /// Events are routed to an owner.
-    News(ClientOwner),
+    Owner(ClientOwner),
 }
 
 impl<P: Program> World<P> {
@@ -138,7 +138,7 @@ impl<P: Program> World<P> {
 
     /// Like [`World::client_connect`], but from a specific site.
     pub fn client_connect_at(&mut self, from: Site, ip: IpAddr, port: u16) -> ClientNo {
-        self.open_client(from, ip, port, Kept::Mailbox(VecDeque::new()))
+        self.open_client(from, ip, port, ClientEventSink::Mailbox(VecDeque::new()))
     }
 
     /// Opens a client connection from a site, routing its events to `owner`.
@@ -148,25 +148,25 @@ impl<P: Program> World<P> {
         address: SocketAddr,
         owner: ClientOwner,
     ) -> ClientNo {
-        self.open_client(from, address.ip(), address.port(), Kept::News(owner))
+        self.open_client(from, address.ip(), address.port(), ClientEventSink::Owner(owner))
     }
 
-    fn open_client(&mut self, from: Site, ip: IpAddr, port: u16, kept: Kept) -> ClientNo {
+    fn open_client(&mut self, from: Site, ip: IpAddr, port: u16, sink: ClientEventSink) -> ClientNo {
         let client = ClientNo(self.clients.opened);
         self.clients.opened += 1;
-        self.begin_client_act(OutsideTag::ClientConnect, client);
+        self.begin_client_act(ExternalTag::ClientConnect, client);
         if self.observers.wants.commands {
-            self.record(What::ClientDials { client, to: SocketAddr::new(ip, port) });
+            self.record(RecordPayload::ClientDials { client, to: SocketAddr::new(ip, port) });
         }
         let link = self.out.new_link();
-        self.clients.present.insert(client, OpenClient { link: Some(link), port: None, kept });
+        self.clients.present.insert(client, OpenClient { link: Some(link), port: None, sink });
         self.dial(Dial { link, kind: Kind::Client(client), from, to_ip: ip, to_port: port });
         client
     }
 
     /// Sets the source port that the server reports for a connecting client, to match its real
     /// socket.
-    pub fn client_comes_from(&mut self, client: ClientNo, port: u16) {
+    pub fn client_set_source_port(&mut self, client: ClientNo, port: u16) {
         if let Some(client) = self.clients.present.get_mut(&client) {
             client.port = Some(port);
         }
@@ -178,11 +178,11 @@ impl<P: Program> World<P> {
 
     /// Sends a command. It is silently dropped if the connection is closed.
     pub fn client_send(&mut self, client: ClientNo, args: impl Into<Arc<Args>>) {
-        self.begin_client_act(OutsideTag::ClientSend, client);
-        if let Some(link) = self.clients.present.get(&client).and_then(|its| its.link) {
+        self.begin_client_act(ExternalTag::ClientSend, client);
+        if let Some(link) = self.clients.present.get(&client).and_then(|state| state.link) {
             let args = args.into();
             if self.observers.wants.commands {
-                self.record(What::ClientSends { client, args: &args });
+                self.record(RecordPayload::ClientSends { client, args: &args });
             }
             self.out.memory.charge(args.footprint());
             self.transmit(link, Message::Request(args));
@@ -191,9 +191,9 @@ impl<P: Program> World<P> {
     }
 
     /// Starts an event for a client action, attributing it to the current reason.
-    fn begin_client_act(&mut self, tag: OutsideTag, client: ClientNo) {
+    fn begin_client_act(&mut self, tag: ExternalTag, client: ClientNo) {
         let reason = self.reason();
-        self.begin_outside(tag, client.0);
+        self.begin_external(tag, client.0);
         self.cause = reason;
     }
 
@@ -221,15 +221,15 @@ impl<P: Program> World<P> {
     /// counts as answered.
     #[must_use]
     pub fn client_probe(&self, client: ClientNo) -> Probe {
-        let link = self.clients.present.get(&client).and_then(|its| its.link);
+        let link = self.clients.present.get(&client).and_then(|state| state.link);
         link.map_or(Probe::Answered, |link| self.network.probe(self.now, link))
     }
 
     /// Removes and returns the next event of a client that has no owner.
     pub fn client_take(&mut self, client: ClientNo) -> Option<ClientEvent> {
-        let (during, event) = self.clients.touch(client, |its| match &mut its.kept {
-            Kept::Mailbox(events) => events.pop_front(),
-            Kept::News(_) => None,
+        let (during, event) = self.clients.update(client, |state| match &mut state.sink {
+            ClientEventSink::Mailbox(events) => events.pop_front(),
+            ClientEventSink::Owner(_) => None,
         })?;
         self.react_to(during);
         Some(event)
@@ -237,18 +237,18 @@ impl<P: Program> World<P> {
 
     /// Removes and returns the next event of any owned client.
     #[inline]
-    pub fn client_news(&mut self) -> Option<(ClientOwner, News)> {
-        self.clients.news.pop_front()
+    pub fn take_notification(&mut self) -> Option<(ClientOwner, ClientNotification)> {
+        self.clients.notifications.pop_front()
     }
 
     /// Removes and returns the next event of a redis-cli client, leaving other events queued.
-    pub(crate) fn tool_news(&mut self) -> Option<(ToolNo, News)> {
-        let tool = |(at, (owner, _)): (usize, &(ClientOwner, News))| match *owner {
+    pub(crate) fn take_tool_notification(&mut self) -> Option<(ToolNo, ClientNotification)> {
+        let tool = |(at, (owner, _)): (usize, &(ClientOwner, ClientNotification))| match *owner {
             ClientOwner::Tool(tool) => Some((at, tool)),
             ClientOwner::Workload(_) | ClientOwner::External(_) => None,
         };
-        let (at, tool) = self.clients.news.iter().enumerate().find_map(tool)?;
-        Some((tool, self.clients.news.remove(at)?.1))
+        let (at, tool) = self.clients.notifications.iter().enumerate().find_map(tool)?;
+        Some((tool, self.clients.notifications.remove(at)?.1))
     }
 
     /// Runs until an owned client has an event or a node emits a notice other than a view change.
@@ -256,10 +256,10 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
-    pub(crate) fn run_until_news(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
+    pub(crate) fn run_until_notification(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let before = self.notices;
-        while self.step_or_pass(limit)? {
-            if !self.clients.news.is_empty() || self.notices != before {
+        while self.step_or_advance(limit)? {
+            if !self.clients.notifications.is_empty() || self.notices != before {
                 return Ok(true);
             }
         }
@@ -268,16 +268,16 @@ impl<P: Program> World<P> {
 
     /// Closes a client's connection. Events that are already queued can still be taken.
     pub fn client_close(&mut self, client: ClientNo) {
-        self.begin_client_act(OutsideTag::ClientClose, client);
-        if let Some(link) = self.clients.touch(client, |its| its.link.take()) {
+        self.begin_client_act(ExternalTag::ClientClose, client);
+        if let Some(link) = self.clients.update(client, |state| state.link.take()) {
             self.close(link);
         }
     }
 
     /// Drops a client's connection without notifying either side, as after a keepalive failure.
-    pub fn client_give_up(&mut self, client: ClientNo) {
-        self.begin_client_act(OutsideTag::ClientClose, client);
-        if let Some(link) = self.clients.touch(client, |its| its.link.take()) {
+    pub fn client_abort(&mut self, client: ClientNo) {
+        self.begin_client_act(ExternalTag::ClientClose, client);
+        if let Some(link) = self.clients.update(client, |state| state.link.take()) {
             self.vanish(link);
         }
     }
@@ -290,7 +290,7 @@ impl<P: Program> World<P> {
     #[doc(hidden)]
     pub fn run_until_client_event(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let before = self.clients.events;
-        while self.step_or_pass(limit)? {
+        while self.step_or_advance(limit)? {
             if self.clients.events != before {
                 return Ok(true);
             }
@@ -302,28 +302,28 @@ impl<P: Program> World<P> {
         self.fingerprint.absorb_event(EventTag::Client, client.0);
         self.clients.events += 1;
         if self.observers.wants.commands {
-            self.record(What::ClientHears { client, event: &event });
+            self.record(RecordPayload::ClientHears { client, event: &event });
         }
         let during = self.current;
-        let news = self.clients.touch(client, |its| {
+        let notification = self.clients.update(client, |state| {
             if matches!(event, ClientEvent::Refused | ClientEvent::Closed) {
-                its.link = None;
+                state.link = None;
             }
-            match &mut its.kept {
-                Kept::Mailbox(events) => {
+            match &mut state.sink {
+                ClientEventSink::Mailbox(events) => {
                     events.push_back((during, event));
                     None
                 }
-                &mut Kept::News(owner) => Some((owner, News { client, event, during })),
+                &mut ClientEventSink::Owner(owner) => Some((owner, ClientNotification { client, event, during })),
             }
         });
-        self.clients.news.extend(news);
+        self.clients.notifications.extend(notification);
     }
 
     /// Returns the owner of a client's connection.
     pub(super) fn owner_of(&self, link: LinkId) -> Option<ClientOwner> {
         let Kind::Client(client) = self.network.connection(link).kind else { return None };
-        let Kept::News(owner) = self.clients.present.get(&client)?.kept else { return None };
+        let ClientEventSink::Owner(owner) = self.clients.present.get(&client)?.sink else { return None };
         Some(owner)
     }
 

@@ -9,7 +9,7 @@ use sim_store::time::{Span, Time, Wall};
 
 /// The distribution of an operation's duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Takes {
+pub enum DurationModel {
     /// A fixed duration.
     Exactly(Span),
     /// Between 0.5 and 1.5 times the given duration, with a heavy tail like a real disk: one sample
@@ -17,22 +17,22 @@ pub enum Takes {
     About(Span),
 }
 
-impl Takes {
+impl DurationModel {
     /// Samples a duration.
     #[must_use]
-    pub fn draw(self, mut draws: SmallStream) -> Span {
+    pub fn sample(self, mut rng: SmallStream) -> Span {
         match self {
-            Takes::Exactly(span) => span,
-            Takes::About(span) => {
-                let doublings = (draws.bits().trailing_ones() / 2).min(TAIL);
-                draws.span(span.half(), span + span.half()).doubled(doublings)
+            DurationModel::Exactly(span) => span,
+            DurationModel::About(span) => {
+                let doublings = (rng.bits().trailing_ones() / 2).min(MAX_DOUBLINGS);
+                rng.span(span.half(), span + span.half()).doubled(doublings)
             }
         }
     }
 }
 
-/// The maximum number of doublings in the tail of `Takes::About`.
-const TAIL: u32 = 6;
+/// The maximum number of doublings in the tail of `DurationModel::About`.
+const MAX_DOUBLINGS: u32 = 6;
 
 /// The behaviour of simulated disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,9 +46,9 @@ pub struct DiskConfig {
     /// Whether a process writes and syncs nodes.conf before sending any messages (§0.1.2).
     pub save_first: bool,
     /// The time to write nodes.conf.
-    pub write_takes: Takes,
+    pub write_takes: DurationModel,
     /// The time to complete an `fsync`.
-    pub sync_takes: Takes,
+    pub sync_takes: DurationModel,
 }
 
 impl Default for DiskConfig {
@@ -58,8 +58,8 @@ impl Default for DiskConfig {
             loses_unsynced: true,
             tears: false,
             save_first: true,
-            write_takes: Takes::About(Span::micros(30)),
-            sync_takes: Takes::About(Span::millis(1)),
+            write_takes: DurationModel::About(Span::micros(30)),
+            sync_takes: DurationModel::About(Span::millis(1)),
         }
     }
 }
@@ -128,7 +128,7 @@ impl VirtualDisk {
     }
 
     /// Returns true if both disks have the same visible contents.
-    pub(crate) fn holds_the_same(&self, other: &VirtualDisk) -> bool {
+    pub(crate) fn has_same_contents(&self, other: &VirtualDisk) -> bool {
         let formed = |disk: &VirtualDisk| disk.files.formed.is_some();
         self.files.nodes_conf == other.files.nodes_conf
             && self.files.keys == other.files.keys
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_file_ends_within_a_line() {
+    fn torn_file_ends_mid_line() {
         let mut disk = disk(DiskConfig::default());
         assert!(!disk.tear_config() && !disk.lose_config(), "there should be no file yet");
         let whole = "one two three four\nvars currentEpoch 0 lastVoteEpoch 0\n";
@@ -221,7 +221,7 @@ mod tests {
     }
 
     /// Writes nodes.conf twice and returns what survives a power failure `after` the second write.
-    fn left(config: DiskConfig, fsync: bool, after: Span) -> String {
+    fn surviving_text(config: DiskConfig, fsync: bool, after: Span) -> String {
         let mut disk = disk(config);
         disk.write_config("the first one".into(), Some(Span::ZERO), Time::ZERO);
         disk.write_back(LATER + WRITE_BACK);
@@ -233,27 +233,27 @@ mod tests {
     }
 
     #[test]
-    fn only_a_power_failure_loses_what_was_not_synced_or_written_back() {
+    fn power_failure_loses_unsynced_writes() {
         let config = DiskConfig::default();
-        assert_eq!(left(config, true, SYNC), "the second one");
-        assert_eq!(left(config, true, Span::millis(4)), "the first one", "the fsync should still be in progress");
-        assert_eq!(left(config, false, Span::secs(29)), "the first one");
-        assert_eq!(left(config, false, Span::secs(30)), "the second one");
+        assert_eq!(surviving_text(config, true, SYNC), "the second one");
+        assert_eq!(surviving_text(config, true, Span::millis(4)), "the first one", "the fsync should still be in progress");
+        assert_eq!(surviving_text(config, false, Span::secs(29)), "the first one");
+        assert_eq!(surviving_text(config, false, Span::secs(30)), "the second one");
     }
 
     #[test]
-    fn a_disk_that_lies_loses_what_it_said_was_synced() {
+    fn ignored_fsync_relies_on_writeback() {
         let config = DiskConfig { syncs: false, ..DiskConfig::default() };
-        assert_eq!(left(config, true, Span::secs(29)), "the first one");
-        assert_eq!(left(config, true, Span::secs(30)), "the second one");
+        assert_eq!(surviving_text(config, true, Span::secs(29)), "the first one");
+        assert_eq!(surviving_text(config, true, Span::secs(30)), "the second one");
     }
 
     #[test]
-    fn a_power_failure_may_tear_what_was_not_synced_or_lose_nothing() {
+    fn power_failure_can_tear_or_keep_unsynced_writes() {
         let tears = DiskConfig { tears: true, ..DiskConfig::default() };
-        assert_eq!(left(tears, false, Span::ZERO), "the second");
-        assert_eq!(left(tears, true, SYNC), "the second one");
+        assert_eq!(surviving_text(tears, false, Span::ZERO), "the second");
+        assert_eq!(surviving_text(tears, true, SYNC), "the second one");
         let keeps = DiskConfig { loses_unsynced: false, ..DiskConfig::default() };
-        assert_eq!(left(keeps, false, Span::ZERO), "the second one");
+        assert_eq!(surviving_text(keeps, false, Span::ZERO), "the second one");
     }
 }

@@ -4,11 +4,11 @@ use std::net::IpAddr;
 
 use crate::network::message::{Kind, Message};
 use crate::network::{Dial, NodeNo, Site};
-use crate::world::event::{Happening, ProcessTimer};
+use crate::world::event::{WorldEvent, ProcessTimer};
 use crate::world::machine::Busy;
 use crate::world::points::{DeathKind, write_before_sending};
-use crate::world::traps::MessageMatch;
-use crate::world::{ClientOwner, Program, What, World};
+use crate::world::interception::MessageMatch;
+use crate::world::{ClientOwner, Program, RecordPayload, World};
 use sim_node::effect::{Effect, Exit, LinkId};
 use sim_node::table::PeerIx;
 use sim_node::wire::packet::Packet;
@@ -20,8 +20,8 @@ use sim_store::time::Span;
 const FIRST_TICK: Span = Span::millis(1);
 
 /// The control flow after executing an effect.
-enum Then {
-    GoOn,
+enum EffectFlow {
+    Continue,
     /// The process is busy, so its remaining effects are deferred.
     Defer,
     /// The process has exited or is crashing.
@@ -30,50 +30,50 @@ enum Then {
 
 impl<P: Program> World<P> {
     /// Executes all effects in the outbox in order, on behalf of `node`.
-    pub(super) fn carry_out(&mut self, node: NodeNo) {
+    pub(super) fn execute_effects(&mut self, node: NodeNo) {
         let mut effects = std::mem::take(&mut self.out.effects);
         self.pass = 0;
-        let blow = self.look_at_pass(node, &mut effects);
-        let mut rest = effects.drain(..);
-        while let Some(effect) = rest.next() {
-            match self.carry_out_one(node, effect) {
-                Then::GoOn => {}
+        let death = self.prepare_effects(node, &mut effects);
+        let mut remaining = effects.drain(..);
+        while let Some(effect) = remaining.next() {
+            match self.execute_effect(node, effect) {
+                EffectFlow::Continue => {}
                 // The process dies later in this iteration, so treat its blocking calls as already
                 // complete.
-                Then::Defer if blow.is_some() => {
+                EffectFlow::Defer if death.is_some() => {
                     self.machines[node.index()].disk.end_sync(self.now);
                 }
-                Then::Defer => {
-                    let deferred = rest.by_ref().collect();
+                EffectFlow::Defer => {
+                    let deferred = remaining.by_ref().collect();
                     if let Some(running) = &mut self.machines[node.index()].running {
                         running.deferred = deferred;
                     }
                     break;
                 }
-                Then::Stop => break,
+                EffectFlow::Stop => break,
             }
         }
-        drop(rest);
+        drop(remaining);
         self.out.effects = effects;
-        if let Some(blow) = blow {
-            self.strike(node, blow);
+        if let Some(death) = death {
+            self.kill_at_crash_point(node, death);
         }
     }
 
     /// Orders disk writes relative to sends, and truncates the effects if an armed crash point is
     /// reached.
     #[inline]
-    fn look_at_pass(&mut self, node: NodeNo, effects: &mut Vec<Effect>) -> Option<DeathKind> {
+    fn prepare_effects(&mut self, node: NodeNo, effects: &mut Vec<Effect>) -> Option<DeathKind> {
         let writes =
             |effect: &Effect| matches!(effect, Effect::SaveConfig { .. } | Effect::SyncKeys);
         if effects.len() > 1 && effects.iter().any(writes) {
             write_before_sending(effects, self.disk_config.save_first);
         }
-        if self.armed.is_empty() { None } else { self.cut_short(node, effects) }
+        if self.armed.is_empty() { None } else { self.apply_crash_point(node, effects) }
     }
 
     #[inline]
-    fn carry_out_one(&mut self, node: NodeNo, effect: Effect) -> Then {
+    fn execute_effect(&mut self, node: NodeNo, effect: Effect) -> EffectFlow {
         match effect {
             Effect::Send(link, packet) => self.send_packet(node, link, packet),
             Effect::Connect { link, peer, to } => self.connect(node, link, peer, to),
@@ -91,20 +91,20 @@ impl<P: Program> World<P> {
                 self.stats.replication += 1;
                 let message = self.spare_messages.pack(message);
                 let message = Message::Replication(message);
-                self.transmit_past_traps(node, link, MessageMatch::Replication, message);
+                self.transmit_unless_intercepted(node, link, MessageMatch::Replication, message);
             }
             Effect::ReplClose(link) => self.close(link),
             Effect::Transfer { number, takes } => {
-                self.due_in(node, takes, ProcessTimer::TransferDone(number));
+                self.set_timer(node, takes, ProcessTimer::TransferDone(number));
             }
             Effect::Fork { pid, runs } => {
-                self.due_in(node, runs, ProcessTimer::ChildExit(pid));
+                self.set_timer(node, runs, ProcessTimer::ChildExit(pid));
                 self.review_bulk_change();
             }
             Effect::Frame(link, frame) => self.reply(node, link, frame),
             Effect::Reply(link, reply) => self.reply(node, link, reply.into()),
             Effect::CloseClient(link) => self.close(link),
-            Effect::BootStepIn(span) => self.due_in(node, span, ProcessTimer::BootStep),
+            Effect::BootStepIn(span) => self.set_timer(node, span, ProcessTimer::BootStep),
             Effect::Listen => self.listen(node),
             Effect::SaveConfig { text, fsync } => {
                 let (busy, takes) =
@@ -112,7 +112,7 @@ impl<P: Program> World<P> {
                 let sync = fsync.then_some(takes);
                 self.machines[node.index()].disk.write_config(text, sync, self.now);
                 if self.observers.wants.disk {
-                    self.record(What::Saved { node, fsync, takes });
+                    self.record(RecordPayload::Saved { node, fsync, takes });
                 }
                 return self.wait(node, busy, takes);
             }
@@ -125,41 +125,41 @@ impl<P: Program> World<P> {
             Effect::Log { level, role, text } => {
                 let pid = role.own_pid().or(self.pid(node)).unwrap_or_default();
                 let wall = self.clock(node);
-                self.record(What::Log { node, pid, wall, level, role, text: &text });
+                self.record(RecordPayload::Log { node, pid, wall, level, role, text: &text });
             }
             Effect::Notice(notice) => {
-                self.notices += u64::from(!notice.is_belief());
-                self.record(What::Notice { node, notice });
+                self.notices += u64::from(!notice.is_view_notice());
+                self.record(RecordPayload::Notice { node, notice });
             }
             Effect::Sleep(span) => return self.wait(node, Busy::Sleeping, span),
             Effect::LoadFor(span) => {
                 self.load_for(node, span);
-                return Then::Defer;
+                return EffectFlow::Defer;
             }
             Effect::ReadFrom(link, limit) => {
                 self.read_from(node, link, limit);
-                return Then::Defer;
+                return EffectFlow::Defer;
             }
             Effect::Call { to, requests, timeout } => {
                 self.call(node, to, requests, timeout);
-                return Then::Defer;
+                return EffectFlow::Defer;
             }
             Effect::Exit(exit) => {
                 self.exit(node, exit);
-                return Then::Stop;
+                return EffectFlow::Stop;
             }
         }
-        Then::GoOn
+        EffectFlow::Continue
     }
 
     /// Blocks a process for the given duration.
-    fn wait(&mut self, node: NodeNo, busy: Busy, span: Span) -> Then {
+    fn wait(&mut self, node: NodeNo, busy: Busy, span: Span) -> EffectFlow {
         if span == Span::ZERO {
-            return Then::GoOn;
+            return EffectFlow::Continue;
         }
         self.make_busy(node, busy);
-        self.due_in(node, span, ProcessTimer::Awake);
-        Then::Defer
+        self.set_timer(node, span, ProcessTimer::Awake);
+        EffectFlow::Defer
     }
 
     #[inline]
@@ -169,23 +169,23 @@ impl<P: Program> World<P> {
         self.stats.gossip_entries += packet.gossip.len() as u64;
         if self.observers.wants.packets {
             let to = self.network.connection(link).end(link.other()).site();
-            self.record(What::Sent { link, from: node, to, packet: &packet });
+            self.record(RecordPayload::Sent { link, from: node, to, packet: &packet });
         }
         let messages = MessageMatch::Bus(packet.kind);
-        self.transmit_past_traps(node, link, messages, Message::Packet(packet));
+        self.transmit_unless_intercepted(node, link, messages, Message::Packet(packet));
     }
 
     #[inline]
-    fn transmit_past_traps(
+    fn transmit_unless_intercepted(
         &mut self,
         node: NodeNo,
         link: LinkId,
         messages: MessageMatch,
         message: Message,
     ) {
-        let message = match self.traps.is_empty() {
+        let message = match self.interceptors.is_empty() {
             true => Some(message),
-            false => self.trapped(node, link, messages, message),
+            false => self.apply_interception(node, link, messages, message),
         };
         if let Some(message) = message {
             self.transmit(link, message);
@@ -198,13 +198,13 @@ impl<P: Program> World<P> {
         self.dial(Dial { link, kind, from, to_ip, to_port: to.cport });
         if self.observers.wants.links {
             let to = self.network.connection(link).end(link.other()).site();
-            self.record(What::Connecting { link, from: node, to });
+            self.record(RecordPayload::Connecting { link, from: node, to });
         }
     }
 
     fn close_bus_link(&mut self, node: NodeNo, link: LinkId) {
         if self.observers.wants.links {
-            self.record(What::LinkDown { link, node, loss: None });
+            self.record(RecordPayload::LinkDown { link, node, loss: None });
         }
         self.close(link);
     }
@@ -220,21 +220,21 @@ impl<P: Program> World<P> {
         {
             if self.observers.wants.commands {
                 let reply = &frame.reply.clone().into_resp2();
-                self.record(What::Reply { node, client: link, reply });
+                self.record(RecordPayload::Reply { node, client: link, reply });
             }
             return self.transmit(link, Message::Frame(Box::new(frame)));
         }
         let reply = frame.reply.into_resp2();
         if self.observers.wants.commands {
-            self.record(What::Reply { node, client: link, reply: &reply });
+            self.record(RecordPayload::Reply { node, client: link, reply: &reply });
         }
         let reply = self.spare_replies.pack(reply);
         self.transmit(link, Message::Reply(reply));
     }
 
-    pub(super) fn due_in(&mut self, node: NodeNo, span: Span, due: ProcessTimer) {
+    pub(super) fn set_timer(&mut self, node: NodeNo, span: Span, due: ProcessTimer) {
         let Some(running) = &self.machines[node.index()].running else { return };
-        let what = Happening::Due(node, running.incarnation, due);
+        let what = WorldEvent::Timer(node, running.incarnation, due);
         self.schedule(self.now + span, what);
     }
 

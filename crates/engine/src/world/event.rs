@@ -12,23 +12,23 @@ use sim_store::time::Time;
 #[derive(Debug, Clone)]
 pub(crate) struct QueuedEvent {
     pub(crate) cause: EventId,
-    pub(crate) what: Happening,
+    pub(crate) what: WorldEvent,
 }
 
 #[derive(Debug, Clone)]
-pub(crate) enum Happening {
+pub(crate) enum WorldEvent {
     /// Starts a member of a preformed cluster.
     Start(NodeNo),
     /// Brings up a preformed cluster in its converged state.
     Settled(Box<Formation>),
     /// A process timer, which is ignored if the node has restarted since it was set.
-    Due(NodeNo, Incarnation, ProcessTimer),
+    Timer(NodeNo, Incarnation, ProcessTimer),
     /// The kernel finishes closing the sockets of a killed process.
     PortsClose(NodeNo, Incarnation),
     /// Switches all further randomness to a new seed.
     Reseed(Seed),
     /// An event on a connection, which holds a reference that keeps the connection alive.
-    At(LinkId, LinkEvent),
+    Link(LinkId, LinkEvent),
 }
 
 /// An event on one end of a connection.
@@ -40,7 +40,7 @@ pub(crate) enum LinkEvent {
     SynAck,
     /// The reply to a SYN that was sent while no process was listening. The connect still succeeds
     /// if a listener appeared before the SYN arrived.
-    Unheard,
+    NoListener,
     /// The connect fails with an RST or a final timeout.
     Refused,
     /// The SYN is retransmitted with the given attempt number.

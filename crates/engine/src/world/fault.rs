@@ -7,10 +7,10 @@ use std::net::SocketAddr;
 
 use crate::network::graph::Delay;
 use crate::network::{NodeNo, Site};
-use crate::world::fingerprint::OutsideTag;
+use crate::world::fingerprint::ExternalTag;
 use crate::world::points::Armed;
-use crate::world::schedule::Ground;
-use crate::world::traps::{MessageFilter, Trap};
+use crate::world::schedule::NetworkBaseline;
+use crate::world::interception::{MessageFilter, Interception};
 use crate::world::{FaultError, Program, World};
 use sim_store::rules::Version;
 use sim_store::time::Span;
@@ -55,7 +55,7 @@ pub enum Fault {
     /// Sets the packet loss of a one-way path, in parts per thousand.
     Loss(Site, Site, u16),
     /// Intercepts the messages that match a filter.
-    Trap(MessageFilter, Trap),
+    Trap(MessageFilter, Interception),
     /// Releases the messages held between two nodes.
     Release(NodeNo, NodeNo),
     /// Sets the duration of `fsync`. Zero restores the default.
@@ -114,11 +114,11 @@ impl Fault {
     /// applied.
     ///
     /// An interceptor that has not matched a message yet stays installed; use
-    /// [`World::remove_trap`] to remove it.
+    /// [`World::remove_interception`] to remove it.
     #[must_use]
-    pub fn undone(&self, ground: &Ground) -> Option<Fault> {
-        let was_open = |way: &&(Site, Site)| match (way.0.node(), way.1.node()) {
-            (Some(from), Some(to)) => !ground.cut.contains(&(from, to)),
+    pub fn undone(&self, baseline: &NetworkBaseline) -> Option<Fault> {
+        let was_open = |path: &&(Site, Site)| match (path.0.node(), path.1.node()) {
+            (Some(from), Some(to)) => !baseline.cut.contains(&(from, to)),
             _ => true,
         };
         Some(match *self {
@@ -131,13 +131,13 @@ impl Fault {
             Fault::ClockJump(node, by) => Fault::ClockJump(node, by.saturating_neg()),
             Fault::Drift(node, _) => Fault::Drift(node, 0),
             Fault::Partition(ref groups) => {
-                let ways = ground.between(groups).into_iter();
-                Fault::Mend(ways.map(|(from, to)| (from.into(), to.into())).collect())
+                let paths = baseline.between(groups).into_iter();
+                Fault::Mend(paths.map(|(from, to)| (from.into(), to.into())).collect())
             }
-            Fault::Cut(ref ways) => Fault::Mend(ways.iter().filter(was_open).copied().collect()),
+            Fault::Cut(ref paths) => Fault::Mend(paths.iter().filter(was_open).copied().collect()),
             Fault::Delay(from, to, _) => Fault::Delay(from, to, Delay::NONE),
             Fault::Loss(from, to, _) => Fault::Loss(from, to, 0),
-            Fault::Trap((from, to, _), Trap::Hold) => Fault::Release(from, to),
+            Fault::Trap((from, to, _), Interception::Hold) => Fault::Release(from, to),
             Fault::SlowDisk(node, _) => Fault::SlowDisk(node, Span::ZERO),
             Fault::Start(_)
             | Fault::Resume(_)
@@ -145,7 +145,7 @@ impl Fault {
             | Fault::Clock(..)
             | Fault::Mend(_)
             | Fault::Heal
-            | Fault::Trap(_, Trap::Lose(_))
+            | Fault::Trap(_, Interception::Lose(_))
             | Fault::Release(..)
             | Fault::LoseConfig(_)
             | Fault::TearConfig(_)
@@ -157,33 +157,33 @@ impl Fault {
     }
 
     /// Returns the tag and subject that represent this fault in the fingerprint.
-    pub(super) fn in_fingerprint(&self) -> (OutsideTag, u32) {
+    pub(super) fn fingerprint_key(&self) -> (ExternalTag, u32) {
         let (tag, node) = match *self {
-            Fault::Start(node) => (OutsideTag::Start, node),
-            Fault::Kill(node) => (OutsideTag::Kill, node),
-            Fault::Crash(node) => (OutsideTag::Crash, node),
-            Fault::Terminate(node) => (OutsideTag::Terminate, node),
-            Fault::Pause(node) => (OutsideTag::Pause, node),
-            Fault::Resume(node) => (OutsideTag::Resume, node),
-            Fault::PowerOff(node) => (OutsideTag::PowerOff, node),
-            Fault::Clock(node, _) | Fault::ClockJump(node, _) => (OutsideTag::Clock, node),
-            Fault::Drift(node, _) => (OutsideTag::Drift, node),
-            Fault::Cut(_) => return (OutsideTag::Cuts, 1),
-            Fault::Mend(_) => return (OutsideTag::Cuts, 0),
+            Fault::Start(node) => (ExternalTag::Start, node),
+            Fault::Kill(node) => (ExternalTag::Kill, node),
+            Fault::Crash(node) => (ExternalTag::Crash, node),
+            Fault::Terminate(node) => (ExternalTag::Terminate, node),
+            Fault::Pause(node) => (ExternalTag::Pause, node),
+            Fault::Resume(node) => (ExternalTag::Resume, node),
+            Fault::PowerOff(node) => (ExternalTag::PowerOff, node),
+            Fault::Clock(node, _) | Fault::ClockJump(node, _) => (ExternalTag::Clock, node),
+            Fault::Drift(node, _) => (ExternalTag::Drift, node),
+            Fault::Cut(_) => return (ExternalTag::Cuts, 1),
+            Fault::Mend(_) => return (ExternalTag::Cuts, 0),
             Fault::Partition(_) | Fault::Heal | Fault::Delay(..) | Fault::Loss(..) => {
-                return (OutsideTag::Paths, 0);
+                return (ExternalTag::Paths, 0);
             }
-            Fault::Trap((from, ..), _) => (OutsideTag::Trap, from),
-            Fault::Release(from, _) => (OutsideTag::Release, from),
-            Fault::Arm(node, _) => (OutsideTag::Arm, node),
-            Fault::Disarm(node) => (OutsideTag::Disarm, node),
-            Fault::SlowDisk(node, _) => (OutsideTag::SlowDisk, node),
-            Fault::LoseConfig(node) => (OutsideTag::LoseConfig, node),
-            Fault::TearConfig(node) => (OutsideTag::TearConfig, node),
-            Fault::Snapshot(node) => (OutsideTag::Snapshot, node),
-            Fault::Restore(node) => (OutsideTag::Restore, node),
-            Fault::LoseDisk(node) => (OutsideTag::LoseDisk, node),
-            Fault::Move(node, _) => (OutsideTag::Move, node),
+            Fault::Trap((from, ..), _) => (ExternalTag::Trap, from),
+            Fault::Release(from, _) => (ExternalTag::Release, from),
+            Fault::Arm(node, _) => (ExternalTag::Arm, node),
+            Fault::Disarm(node) => (ExternalTag::Disarm, node),
+            Fault::SlowDisk(node, _) => (ExternalTag::SlowDisk, node),
+            Fault::LoseConfig(node) => (ExternalTag::LoseConfig, node),
+            Fault::TearConfig(node) => (ExternalTag::TearConfig, node),
+            Fault::Snapshot(node) => (ExternalTag::Snapshot, node),
+            Fault::Restore(node) => (ExternalTag::Restore, node),
+            Fault::LoseDisk(node) => (ExternalTag::LoseDisk, node),
+            Fault::Move(node, _) => (ExternalTag::Move, node),
         };
         (tag, node.0)
     }
@@ -196,7 +196,7 @@ impl<P: Program> World<P> {
     /// Returns an error if the node does not exist.
     pub fn upgrade(&mut self, node: NodeNo, version: Version) -> Result<(), FaultError> {
         self.check_node(node)?;
-        self.begin_outside(OutsideTag::Upgrade, node.0);
+        self.begin_external(ExternalTag::Upgrade, node.0);
         self.machines[node.index()].setup.config.upgrade(version);
         Ok(())
     }
@@ -230,7 +230,7 @@ impl<P: Program> World<P> {
             Fault::Heal => self.heal(),
             Fault::Delay(from, to, delay) => self.set_delay(*from, *to, *delay),
             Fault::Loss(from, to, per_mille) => self.set_loss(*from, *to, *per_mille),
-            Fault::Trap(filter, trap) => return self.set_trap(*filter, *trap),
+            Fault::Trap(filter, trap) => return self.intercept(*filter, *trap),
             Fault::Release(from, to) => {
                 self.release(*from, *to);
             }

@@ -3,10 +3,10 @@
 use crate::network::graph::{Delay, Paths};
 use crate::network::{NodeNo, Site};
 use crate::world::event::LinkEvent;
-use crate::world::fingerprint::OutsideTag;
+use crate::world::fingerprint::ExternalTag;
 use crate::world::machine::{Busy, ProcessInput, RunningProcess};
 use crate::world::observe::Fault;
-use crate::world::{FaultError, Program, What, World};
+use crate::world::{FaultError, Program, RecordPayload, World};
 use sim_store::rules::Rule;
 use sim_store::time::Time;
 
@@ -24,8 +24,8 @@ impl<P: Program> World<P> {
             return Err(FaultError::Real);
         }
         self.check_address(node, self.address(node))?;
-        self.begin_outside(OutsideTag::Start, node.0);
-        self.execute(node);
+        self.begin_external(ExternalTag::Start, node.0);
+        self.spawn(node);
         Ok(())
     }
 
@@ -35,7 +35,7 @@ impl<P: Program> World<P> {
     /// Returns an error if the node is not running.
     pub fn kill(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.running(node)?;
-        self.interfere(&Fault::Kill(node));
+        self.begin_fault(&Fault::Kill(node));
         self.end_process(node, None);
         Ok(())
     }
@@ -49,7 +49,7 @@ impl<P: Program> World<P> {
         if matches!(self.running(node)?.busy, Busy::Crashing) {
             return Err(FaultError::AlreadyCrashing);
         }
-        self.interfere(&Fault::Crash(node));
+        self.begin_fault(&Fault::Crash(node));
         self.begin_crash(node);
         Ok(())
     }
@@ -60,8 +60,8 @@ impl<P: Program> World<P> {
     /// Returns an error if the node is not running.
     pub fn terminate(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.running(node)?;
-        self.interfere(&Fault::Terminate(node));
-        self.take_in(node, ProcessInput::Terminate);
+        self.begin_fault(&Fault::Terminate(node));
+        self.deliver_input(node, ProcessInput::Terminate);
         Ok(())
     }
 
@@ -74,7 +74,7 @@ impl<P: Program> World<P> {
         if self.running(node)?.paused {
             return Err(FaultError::AlreadyPaused);
         }
-        self.interfere(&Fault::Pause(node));
+        self.begin_fault(&Fault::Pause(node));
         self.running(node)?.paused = true;
         Ok(())
     }
@@ -87,7 +87,7 @@ impl<P: Program> World<P> {
         if !self.running(node)?.paused {
             return Err(FaultError::NotPaused(self.status(node)));
         }
-        self.interfere(&Fault::Resume(node));
+        self.begin_fault(&Fault::Resume(node));
         let running = self.running(node)?;
         running.paused = false;
         running.sort_by_connection();
@@ -102,7 +102,7 @@ impl<P: Program> World<P> {
     /// Returns an error if the node is not running.
     pub fn power_off(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.running(node)?;
-        self.interfere(&Fault::PowerOff(node));
+        self.begin_fault(&Fault::PowerOff(node));
         self.lose_power(node);
         Ok(())
     }
@@ -121,7 +121,7 @@ impl<P: Program> World<P> {
             return Err(FaultError::NoPower);
         }
         machine.disk.sync();
-        self.interfere(&Fault::PowerOff(node));
+        self.begin_fault(&Fault::PowerOff(node));
         self.close_ports(node);
         self.go_silent(node);
         Ok(())
@@ -145,7 +145,7 @@ impl<P: Program> World<P> {
         self.go_silent(node);
         let clock = self.clock(node);
         let death = self.machines[node.index()].disk.lose_power(self.now, clock);
-        self.bury(node, None, death);
+        self.reap(node, None, death);
     }
 
     /// Sets the offset of a node's clock from true time, in microseconds.
@@ -156,7 +156,7 @@ impl<P: Program> World<P> {
         if self.machines.get(node.index()).is_none() {
             return Err(FaultError::NoSuchNode(node));
         }
-        self.interfere(&Fault::Clock(node, offset));
+        self.begin_fault(&Fault::Clock(node, offset));
         if self.machines[node.index()].setup.config.version.has(Rule::ClocksAreSteady) {
             return Ok(());
         }
@@ -181,7 +181,7 @@ impl<P: Program> World<P> {
         if self.machines.get(node.index()).is_none() {
             return Err(FaultError::NoSuchNode(node));
         }
-        self.interfere(&Fault::Drift(node, drift));
+        self.begin_fault(&Fault::Drift(node, drift));
         let now = self.now;
         self.machines[node.index()].set_drift(drift, now);
         Ok(())
@@ -196,7 +196,7 @@ impl<P: Program> World<P> {
     /// Cuts all paths between nodes in different groups. Unlisted nodes form one extra group, and
     /// clients can still reach every node.
     pub fn partition(&mut self, groups: &[Vec<NodeNo>]) {
-        self.disturb(&Fault::Partition(groups.to_vec()), |paths| paths.partition(groups));
+        self.apply_network_fault(&Fault::Partition(groups.to_vec()), |paths| paths.partition(groups));
     }
 
     /// Cuts a path in one direction.
@@ -205,14 +205,14 @@ impl<P: Program> World<P> {
     }
 
     /// Restores a path in one direction.
-    pub fn mend(&mut self, from: impl Into<Site>, to: impl Into<Site>) {
+    pub fn restore_path(&mut self, from: impl Into<Site>, to: impl Into<Site>) {
         self.change_cuts(&[(from.into(), to.into())], false);
     }
 
     /// Cuts or restores several one-way paths simultaneously.
     pub fn change_cuts(&mut self, paths: &[(Site, Site)], cut: bool) {
         let fault = if cut { Fault::Cut(paths.to_vec()) } else { Fault::Mend(paths.to_vec()) };
-        self.disturb(&fault, |graph| {
+        self.apply_network_fault(&fault, |graph| {
             for &(from, to) in paths {
                 graph.change(from, to, |path| path.cut = cut);
             }
@@ -227,14 +227,14 @@ impl<P: Program> World<P> {
 
     /// Restores all cut paths, keeping any delay and packet loss.
     pub fn heal(&mut self) {
-        self.disturb(&Fault::Heal, Paths::heal);
+        self.apply_network_fault(&Fault::Heal, Paths::heal);
     }
 
     /// Returns true if no fault is active. The state of the processes is not considered.
     #[must_use]
-    pub fn is_undisturbed(&self) -> bool {
-        self.network.is_undisturbed(self.now)
-            && self.traps.is_empty()
+    pub fn has_no_active_faults(&self) -> bool {
+        self.network.is_healthy(self.now)
+            && self.interceptors.is_empty()
             && self.armed.is_empty()
             && self.slow_disks.is_empty()
             && self.machines.iter().all(|machine| machine.drift == 0)
@@ -248,7 +248,7 @@ impl<P: Program> World<P> {
         delay: impl Into<Delay>,
     ) {
         let (from, to, delay) = (from.into(), to.into(), delay.into());
-        self.disturb(&Fault::Delay(from, to, delay), |paths| {
+        self.apply_network_fault(&Fault::Delay(from, to, delay), |paths| {
             paths.change(from, to, |path| path.delay = delay);
         });
     }
@@ -256,7 +256,7 @@ impl<P: Program> World<P> {
     /// Sets the packet loss of a one-way path, in parts per thousand.
     pub fn set_loss(&mut self, from: impl Into<Site>, to: impl Into<Site>, per_mille: u16) {
         let (from, to) = (from.into(), to.into());
-        self.disturb(&Fault::Loss(from, to, per_mille), |paths| {
+        self.apply_network_fault(&Fault::Loss(from, to, per_mille), |paths| {
             paths.change(from, to, |path| path.loss_per_mille = per_mille);
         });
     }
@@ -268,17 +268,17 @@ impl<P: Program> World<P> {
     }
 
     /// Starts an event for a fault and reports it to the observers.
-    pub(super) fn interfere(&mut self, fault: &Fault) {
-        let (tag, subject) = fault.in_fingerprint();
-        self.begin_outside(tag, subject);
+    pub(super) fn begin_fault(&mut self, fault: &Fault) {
+        let (tag, subject) = fault.fingerprint_key();
+        self.begin_external(tag, subject);
         if self.observers.wants.faults {
-            self.record(What::Fault(fault));
+            self.record(RecordPayload::Fault(fault));
         }
     }
 
     /// Applies a network fault and schedules retransmissions on any paths that it reopens.
-    fn disturb(&mut self, fault: &Fault, change: impl FnOnce(&mut Paths)) {
-        self.interfere(fault);
+    fn apply_network_fault(&mut self, fault: &Fault, change: impl FnOnce(&mut Paths)) {
+        self.begin_fault(fault);
         self.change_paths(change);
     }
 

@@ -38,7 +38,7 @@ pub(crate) enum EventTag {
 /// The fingerprint tags for external actions. Changing these values would invalidate every recorded
 /// fingerprint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum OutsideTag {
+pub(crate) enum ExternalTag {
     ClientConnect = 1,
     ClientSend = 2,
     ClientClose = 3,
@@ -94,7 +94,7 @@ impl Fingerprint {
     }
 
     /// Mixes in an external action and the ID of the node or client that it affects.
-    pub(crate) fn absorb_outside(&mut self, tag: OutsideTag, subject: u32) {
+    pub(crate) fn absorb_external(&mut self, tag: ExternalTag, subject: u32) {
         self.absorb((tag as u64) << 32 ^ u64::from(subject));
     }
 
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn order_and_number_of_words_matter() {
+    fn order_and_count_affect_hash() {
         assert_eq!(of(&[1, 2, 3]), of(&[1, 2, 3]));
         assert_ne!(of(&[1, 2, 3]), of(&[1, 3, 2]));
         assert_ne!(of(&[1, 2]), of(&[1, 2, 0]));
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_told_apart_by_length_too() {
+    fn byte_length_affects_hash() {
         let of = |bytes: &[u8]| {
             let mut fingerprint = Fingerprint::default();
             fingerprint.absorb_bytes(bytes);

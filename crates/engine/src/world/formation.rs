@@ -11,10 +11,10 @@ use crate::world::setup::NodeSetup;
 use sim_node::bus::FormedCluster;
 use sim_node::bus::nodes_conf::NodesConfEntry;
 use sim_node::wire::packet::Epoch;
-use sim_node::wire::section::GivenNames;
+use sim_node::wire::section::AnnouncedNames;
 use sim_store::id::{Endpoint, Ids, NodeId};
 use sim_store::rng::{Purpose, Seed};
-use sim_store::slot::{Slot, SlotSet, deal};
+use sim_store::slot::{Slot, SlotSet, split_evenly};
 use sim_store::time::Span;
 
 /// The membership and slot assignment of a preformed cluster.
@@ -69,7 +69,7 @@ impl Formation {
     #[must_use]
     pub fn even(masters: u32, replicas_each: u32) -> Formation {
         let masters = (0..masters)
-            .zip(deal(masters as usize))
+            .zip(split_evenly(masters as usize))
             .map(|(master, range)| FormedMaster {
                 node: NodeNo(master),
                 config_epoch: Epoch(u64::from(master) + 1),
@@ -113,8 +113,8 @@ impl Formation {
         let given: Vec<NodeId> = nodes.iter().filter_map(|node| node.id).collect();
         for node in self.members() {
             nodes[node.index()].id.get_or_insert_with(|| {
-                let mut draws = seed.stream(Purpose::Identity, u64::from(node.0), u64::MAX);
-                let mut ids = std::iter::repeat_with(|| NodeId::random(&mut draws));
+                let mut rng = seed.stream(Purpose::Identity, u64::from(node.0), u64::MAX);
+                let mut ids = std::iter::repeat_with(|| NodeId::random(&mut rng));
                 // Skip explicitly assigned IDs. One copied from an earlier run could otherwise be
                 // generated again for another node.
                 ids.find(|id| !given.contains(id)).expect("the ID stream is infinite")
@@ -124,9 +124,9 @@ impl Formation {
         let epoch = self.current_epoch.unwrap_or(created);
         let names = self.members().filter_map(|node| {
             let node = &nodes[node.index()];
-            Some((node.id?, Arc::new(GivenNames::configured(&node.config)?)))
+            Some((node.id?, Arc::new(AnnouncedNames::configured(&node.config)?)))
         });
-        let formed = FormedCluster::new(ids, self.entries(nodes)).at_least_in(epoch);
+        let formed = FormedCluster::new(ids, self.entries(nodes)).with_min_epoch(epoch);
         let formed = formed.with_names(names.collect());
         let formed = Arc::new(formed);
         for node in self.members() {
@@ -173,7 +173,7 @@ mod tests {
     use sim_store::slot::SLOTS;
 
     #[test]
-    fn an_even_cluster_covers_every_slot_once() {
+    fn even_cluster_covers_every_slot_once() {
         let formation = Formation::even(7, 2);
         let mut covered = SlotSet::default();
         let mut total = 0;
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn members_share_one_description_and_keep_ids_that_were_given() {
+    fn members_share_description_and_keep_assigned_ids() {
         let ip = [127, 0, 0, 1].into();
         let mut nodes = vec![NodeSetup::new(ip, Config::default()); 4];
         let id = "9f876cbd724438705f7a5ee8bfda9c4d7999aaba".parse().unwrap();
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn members_know_the_names_of_each_other() {
+    fn members_know_announced_hostnames() {
         let mut nodes = vec![NodeSetup::new([127, 0, 0, 1].into(), Config::default()); 3];
         let host = ("cluster-announce-hostname", "b.example".to_owned());
         nodes[1].config.kept.extend([host]);
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_that_was_given_is_drawn_for_no_other_node() {
+    fn generated_ids_avoid_assigned_ids() {
         let ids = |given| {
             let mut nodes = vec![NodeSetup::new([127, 0, 0, 1].into(), Config::default()); 2];
             nodes[1].id = given;

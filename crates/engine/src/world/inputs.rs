@@ -6,7 +6,7 @@ use crate::world::event::{Incarnation, ProcessTimer};
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::{Busy, Pending, ProcessInput};
 use crate::world::queue::EventKey;
-use crate::world::{NextTick, Program, What, World};
+use crate::world::{NextTick, Program, RecordPayload, World};
 use sim_node::effect::{Ctx, Input, LinkId, LinkLoss};
 use sim_node::wire::packet::{MessageType, Packet};
 use sim_node::wire::replication::ReplMessage;
@@ -18,38 +18,38 @@ const TICK_EXTRA_LOW: Span = Span::micros(300);
 const TICK_EXTRA_HIGH: Span = Span::micros(800);
 
 /// Returns true if the input is a FAIL packet.
-fn is_fail(arrived: &ProcessInput) -> bool {
-    matches!(arrived, ProcessInput::Message(_, Message::Packet(packet)) if packet.kind == MessageType::Fail)
+fn is_fail(input: &ProcessInput) -> bool {
+    matches!(input, ProcessInput::Message(_, Message::Packet(packet)) if packet.kind == MessageType::Fail)
 }
 
 impl<P: Program> World<P> {
     /// Delivers an input to a node, or queues it if the process is blocked or paused.
     #[inline]
-    pub(super) fn take_in(&mut self, node: NodeNo, arrived: ProcessInput) {
+    pub(super) fn deliver_input(&mut self, node: NodeNo, input: ProcessInput) {
         let machine = &mut self.machines[node.index()];
-        let Some(running) = &mut machine.running else { return self.reach_remote(node, arrived) };
+        let Some(running) = &mut machine.running else { return self.forward_to_remote(node, input) };
         // Versions that act on FAIL in `beforeSleep` must see every FAIL that arrives in the same
         // iteration, so wait briefly to batch them.
         let waits_for_more = !running.is_blocked()
-            && is_fail(&arrived)
+            && is_fail(&input)
             && machine.setup.config.version.has(Rule::FailureActsAtOnce);
         if waits_for_more {
             running.busy = Busy::Working;
-            self.due_in(node, self.input_takes, ProcessTimer::Awake);
+            self.set_timer(node, self.input_cost, ProcessTimer::Awake);
         }
         let Some(running) = &mut self.machines[node.index()].running else { return };
         if running.is_blocked() {
-            if running.takes(&arrived) {
-                return self.take_at_once(node, arrived);
+            if running.accepts_while_blocked(&input) {
+                return self.deliver_immediately(node, input);
             }
-            let link = arrived.link();
-            running.inbox.push_back(Pending { id: self.current, cause: self.cause, arrived });
+            let link = input.link();
+            running.inbox.push_back(Pending { id: self.current, cause: self.cause, input });
             if let Some(link) = link {
                 self.network.connection_mut(link).references += 1;
             }
             return;
         }
-        self.hand_over(node, arrived);
+        self.dispatch_input(node, input);
     }
 
     /// Resumes a process that may have been blocked or paused.
@@ -66,15 +66,15 @@ impl<P: Program> World<P> {
             }
             if !running.is_blocked() && !running.deferred.is_empty() {
                 self.out.effects = std::mem::take(&mut running.deferred);
-                self.carry_out(node);
-            } else if running.runs_overdue_cron() {
+                self.execute_effects(node);
+            } else if running.take_overdue_cron() {
                 self.tick(node);
             } else if let Some(pending) = next.and_then(|at| running.inbox.remove(at)) {
                 running.stop_reading();
                 self.current = pending.id;
                 self.cause = pending.cause;
-                self.read_waiting(node, pending.arrived);
-            } else if std::mem::take(&mut running.owes_rest) {
+                self.deliver_queued(node, pending.input);
+            } else if std::mem::take(&mut running.before_sleep_pending) {
                 self.handle(node, Input::PassEnds);
             } else if std::mem::take(&mut running.load_step_due) {
                 self.fingerprint.absorb_event(EventTag::LoadStep, node.0);
@@ -87,29 +87,29 @@ impl<P: Program> World<P> {
 
     /// Delivers a queued input. Processing time is only charged if more input is waiting, since
     /// otherwise it is indistinguishable from network latency.
-    fn read_waiting(&mut self, node: NodeNo, arrived: ProcessInput) {
+    fn deliver_queued(&mut self, node: NodeNo, input: ProcessInput) {
         let Some(running) = &self.machines[node.index()].running else { return };
         self.out.reads_on = !running.inbox.is_empty();
         self.out.owes_rest = false;
         // The replication stream is read in large chunks, so it has no per-message cost.
-        let is_long = !matches!(arrived, ProcessInput::Message(_, Message::Replication(_)));
-        let link = arrived.link();
-        self.hand_over(node, arrived);
+        let has_cost = !matches!(input, ProcessInput::Message(_, Message::Replication(_)));
+        let link = input.link();
+        self.dispatch_input(node, input);
         if let Some(link) = link {
             self.drop_reference(link);
         }
-        let reads_on = std::mem::take(&mut self.out.reads_on);
+        let has_more_input = std::mem::take(&mut self.out.reads_on);
         let Some(running) = &mut self.machines[node.index()].running else { return };
-        running.owes_rest = self.out.owes_rest;
-        if reads_on && is_long && self.input_takes > Span::ZERO && !running.is_blocked() {
+        running.before_sleep_pending = self.out.owes_rest;
+        if has_more_input && has_cost && self.input_cost > Span::ZERO && !running.is_blocked() {
             running.busy = Busy::Working;
-            self.due_in(node, self.input_takes, ProcessTimer::Awake);
+            self.set_timer(node, self.input_cost, ProcessTimer::Awake);
         }
     }
 
     #[inline]
-    pub(super) fn hand_over(&mut self, node: NodeNo, arrived: ProcessInput) {
-        match arrived {
+    pub(super) fn dispatch_input(&mut self, node: NodeNo, input: ProcessInput) {
+        match input {
             ProcessInput::Message(link, message) => self.read(node, link, message),
             ProcessInput::Connected(link) => self.connected(node, link),
             ProcessInput::Lost(link, loss) => self.lost(node, link, loss),
@@ -152,7 +152,7 @@ impl<P: Program> World<P> {
         }
         if self.observers.wants.links {
             let to = self.network.connection(link).end(link.other()).site();
-            self.record(What::LinkUp { link, from: node, to });
+            self.record(RecordPayload::LinkUp { link, from: node, to });
         }
         self.send_held(link);
         self.handle(node, Input::LinkUp(end));
@@ -171,7 +171,7 @@ impl<P: Program> World<P> {
             Kind::Client(_) | Kind::Call => return self.handle(node, Input::ClientGone(link)),
         }
         if self.observers.wants.links {
-            self.record(What::LinkDown { link, node, loss: Some(loss) });
+            self.record(RecordPayload::LinkDown { link, node, loss: Some(loss) });
         }
         self.handle(node, Input::LinkLost(self.network.link_end(link), loss));
     }
@@ -189,7 +189,7 @@ impl<P: Program> World<P> {
                 self.stats.delivered += 1;
                 if self.observers.wants.packets {
                     let from = self.network.connection(link).end(link.other()).site();
-                    self.record(What::Delivered { link, from, to: node, packet: &packet });
+                    self.record(RecordPayload::Delivered { link, from, to: node, packet: &packet });
                 }
                 self.handle(node, Input::Packet(self.network.link_end(link), &packet));
                 self.out.packets.give(packet);
@@ -224,7 +224,7 @@ impl<P: Program> World<P> {
                 self.stats.commands += 1;
                 if self.observers.wants.commands {
                     let kind = self.network.connection(link).kind;
-                    self.record(What::Command { node, client: link, kind, args: &args });
+                    self.record(RecordPayload::Command { node, client: link, kind, args: &args });
                 }
                 self.review_memory();
                 self.handle(node, Input::Command(link, args));
@@ -275,7 +275,7 @@ impl<P: Program> World<P> {
             self.handle(node, Input::Tick);
         }
         let Some(running) = &mut self.machines[node.index()].running else { return };
-        let extra = running.loop_draws.span(TICK_EXTRA_LOW, TICK_EXTRA_HIGH);
+        let extra = running.loop_rng.span(TICK_EXTRA_LOW, TICK_EXTRA_HIGH);
         let (period, incarnation) = (running.program.tick_period() + extra, running.incarnation);
         self.next_tick(node, incarnation, period);
     }
@@ -288,16 +288,16 @@ impl<P: Program> World<P> {
     }
 
     /// Handles a process timer, ignoring timers from earlier incarnations.
-    pub(super) fn due(&mut self, node: NodeNo, incarnation: Incarnation, due: ProcessTimer) {
+    pub(super) fn fire_timer(&mut self, node: NodeNo, incarnation: Incarnation, fire_timer: ProcessTimer) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         if running.incarnation != incarnation {
             return;
         }
-        match due {
-            ProcessTimer::BootStep => self.take_in(node, ProcessInput::BootStep),
-            ProcessTimer::ChildExit(pid) => self.take_in(node, ProcessInput::ChildExit(pid)),
+        match fire_timer {
+            ProcessTimer::BootStep => self.deliver_input(node, ProcessInput::BootStep),
+            ProcessTimer::ChildExit(pid) => self.deliver_input(node, ProcessInput::ChildExit(pid)),
             ProcessTimer::TransferDone(number) => {
-                self.take_in(node, ProcessInput::TransferDone(number))
+                self.deliver_input(node, ProcessInput::TransferDone(number))
             }
             ProcessTimer::Awake => {
                 self.fingerprint.absorb_event(EventTag::Awake, node.0);
@@ -319,7 +319,7 @@ impl<P: Program> World<P> {
         let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
         running.program.handle(input, &mut ctx);
         if !self.out.effects.is_empty() {
-            self.carry_out(node);
+            self.execute_effects(node);
         }
     }
 }

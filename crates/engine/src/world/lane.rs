@@ -62,7 +62,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_lane_gives_what_a_queue_gives(
+        fn lane_matches_queue_order(
             steps in prop::collection::vec(prop::option::weighted(0.6, 0_u64..50), 1..300)
         ) {
             let (mut lane, mut queue) = (Lane::default(), Queue::default());

@@ -6,12 +6,12 @@ use crate::network::message::Message;
 use crate::network::ports::PortService;
 use crate::network::{NodeNo, Site};
 use crate::world::LinkEvent;
-use crate::world::disk::{DiskConfig, Takes, VirtualDisk};
-use crate::world::event::{Happening, Incarnation, ProcessTimer};
+use crate::world::disk::{DiskConfig, DurationModel, VirtualDisk};
+use crate::world::event::{WorldEvent, Incarnation, ProcessTimer};
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::{Busy, Machine, ProcessInput, RunningProcess};
 use crate::world::setup::NodeSetup;
-use crate::world::{Program, What, World};
+use crate::world::{Program, RecordPayload, World};
 use sim_node::config::Mode;
 use sim_node::effect::{Ctx, Exit};
 use sim_node::process::{Boot, Death};
@@ -23,7 +23,7 @@ use sim_store::time::{Span, Time};
 const TICKS: u64 = 1 << 32;
 
 /// The time for the kernel to close one socket of a killed process.
-const CLOSING_TAKES: Span = Span::micros(3);
+const SOCKET_CLOSE_TIME: Span = Span::micros(3);
 
 impl<P: Program> Machine<P> {
     pub(super) fn new(
@@ -38,9 +38,9 @@ impl<P: Program> Machine<P> {
             drift: 0,
             drifts_since: Time::ZERO,
             incarnations: 0,
-            pid_draws: Box::new(seed.stream(Purpose::Pid, u64::from(node), 0)),
+            pid_rng: Box::new(seed.stream(Purpose::Pid, u64::from(node), 0)),
             running: None,
-            ports_outlive_it: false,
+            ports_linger: false,
             setup: Box::new(setup),
         }
     }
@@ -48,9 +48,9 @@ impl<P: Program> Machine<P> {
 
 impl<P: Program> World<P> {
     /// Starts a process on an idle machine and executes its initial effects.
-    pub(super) fn execute(&mut self, node: NodeNo) {
+    pub(super) fn spawn(&mut self, node: NodeNo) {
         self.boot(node);
-        self.carry_out(node);
+        self.execute_effects(node);
     }
 
     /// Creates a process on an idle machine, leaving its initial effects in the outbox.
@@ -88,22 +88,22 @@ impl<P: Program> World<P> {
             busy: Busy::No,
             deferred: Vec::new(),
             inbox: Default::default(),
-            owes_rest: false,
+            before_sleep_pending: false,
             tick_overdue: false,
-            loop_draws: self.seed.stream(Purpose::Loop, subject | TICKS, u64::from(incarnation)),
+            loop_rng: self.seed.stream(Purpose::Loop, subject | TICKS, u64::from(incarnation)),
             call_timeouts: 0,
             load_step_due: false,
             read_timeouts: 0,
         }));
         if self.observers.wants.faults {
             let mode = self.machines[node.index()].setup.config.mode;
-            self.record(What::Started { node, mode, pid, incarnation });
+            self.record(RecordPayload::Started { node, mode, pid, incarnation });
         }
     }
 
     /// Schedules a switch to a new seed, so that the run diverges from that time on.
     pub fn reseed_at(&mut self, at: Time, seed: Seed) {
-        self.schedule(at, Happening::Reseed(seed));
+        self.schedule(at, WorldEvent::Reseed(seed));
     }
 
     pub(super) fn reseed(&mut self, seed: Seed) {
@@ -111,7 +111,7 @@ impl<P: Program> World<P> {
         for (subject, machine) in (0..).zip(&mut self.machines) {
             let Some(running) = &mut machine.running else { continue };
             let incarnation = u64::from(running.incarnation);
-            running.loop_draws = seed.stream(Purpose::Loop, subject | TICKS, incarnation);
+            running.loop_rng = seed.stream(Purpose::Loop, subject | TICKS, incarnation);
             running.program.reseed(&|purpose| seed.stream(purpose, subject, incarnation));
         }
     }
@@ -120,7 +120,7 @@ impl<P: Program> World<P> {
     pub(super) fn start_formed(&mut self, node: NodeNo) {
         self.fingerprint.absorb_event(EventTag::FormedStart, node.0);
         if self.machines[node.index()].running.is_none() {
-            self.execute(node);
+            self.spawn(node);
         }
     }
 
@@ -144,10 +144,10 @@ impl<P: Program> World<P> {
     /// Starts the crash report, during which the process handles nothing else.
     pub(super) fn begin_crash(&mut self, node: NodeNo) {
         if self.observers.wants.faults {
-            self.record(What::Crashed { node });
+            self.record(RecordPayload::Crashed { node });
         }
         self.make_busy(node, Busy::Crashing);
-        self.due_in(node, self.crash_report, ProcessTimer::Death);
+        self.set_timer(node, self.crash_report, ProcessTimer::Death);
     }
 
     pub(super) fn end_crash(&mut self, node: NodeNo) {
@@ -161,11 +161,11 @@ impl<P: Program> World<P> {
             Some(Exit::Shutdown) => Death::Shutdown,
             Some(Exit::Crash | Exit::Fatal) | None => Death::Killed,
         };
-        self.bury(node, exit, death);
+        self.reap(node, exit, death);
     }
 
     /// Removes a process and cleans up after it. `death` determines what survives on disk.
-    pub(super) fn bury(&mut self, node: NodeNo, exit: Option<Exit>, death: Death) {
+    pub(super) fn reap(&mut self, node: NodeNo, exit: Option<Exit>, death: Death) {
         let machine = &mut self.machines[node.index()];
         let Some(running) = machine.running.take() else { return };
         if let Some(config) = running.program.config_file() {
@@ -178,8 +178,8 @@ impl<P: Program> World<P> {
         machine.disk.write_keys(running.program.surviving_keys(death));
         let mut unread = BTreeSet::new();
         for pending in running.inbox {
-            if let Some(link) = pending.arrived.link() {
-                if let ProcessInput::Message(link, message) = pending.arrived {
+            if let Some(link) = pending.input.link() {
+                if let ProcessInput::Message(link, message) = pending.input {
                     if !matches!(message, Message::Close | Message::Reset) {
                         unread.insert(link);
                     }
@@ -190,11 +190,11 @@ impl<P: Program> World<P> {
         }
         let ends = self.network.ends_at(Site::Node(node));
         if death == Death::Killed {
-            self.machines[node.index()].ports_outlive_it = true;
-            let takes = Takes::About(Span(CLOSING_TAKES.0 * ends.len() as u64));
-            let draws = self.seed.small_stream(Purpose::Loop, u64::from(node.0), self.now.0);
-            let at = self.now + takes.draw(draws);
-            self.schedule(at, Happening::PortsClose(node, running.incarnation));
+            self.machines[node.index()].ports_linger = true;
+            let takes = DurationModel::About(Span(SOCKET_CLOSE_TIME.0 * ends.len() as u64));
+            let rng = self.seed.small_stream(Purpose::Loop, u64::from(node.0), self.now.0);
+            let at = self.now + takes.sample(rng);
+            self.schedule(at, WorldEvent::PortsClose(node, running.incarnation));
         } else {
             self.network.ports_mut().stop_listening(node);
         }
@@ -203,7 +203,7 @@ impl<P: Program> World<P> {
             self.close_with(link, last);
         }
         if self.observers.wants.faults {
-            self.record(What::Ended { node, pid: running.pid, exit });
+            self.record(RecordPayload::Ended { node, pid: running.pid, exit });
         }
         self.review_bulk_change();
     }
@@ -211,7 +211,7 @@ impl<P: Program> World<P> {
     /// Closes the listening sockets of a killed process. The kernel closes them after its other
     /// sockets, so a peer that connects in between is accepted and then reset.
     pub(super) fn close_ports(&mut self, node: NodeNo) {
-        if !std::mem::take(&mut self.machines[node.index()].ports_outlive_it) {
+        if !std::mem::take(&mut self.machines[node.index()].ports_linger) {
             return;
         }
         self.network.ports_mut().stop_listening(node);

@@ -10,7 +10,7 @@ use crate::network::{Attempt, Dial, Sent, Site};
 use crate::world::event::LinkEvent;
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::ProcessInput;
-use crate::world::{ClientEvent, Program, What, World};
+use crate::world::{ClientEvent, Program, RecordPayload, World};
 use sim_node::effect::{CallError, LinkId, LinkLoss};
 use sim_store::time::{EventId, Time};
 
@@ -26,7 +26,7 @@ impl<P: Program> World<P> {
     fn attempt(&mut self, by: EventId, link: LinkId, attempt: u32) {
         let (at, what) = match self.network.attempt(self.now, link, attempt) {
             Attempt::Arrives(at) => (at, LinkEvent::Syn),
-            Attempt::Unheard(at) => (at, LinkEvent::Unheard),
+            Attempt::Unheard(at) => (at, LinkEvent::NoListener),
             Attempt::RetryAt(at) => (at, LinkEvent::Retry(attempt + 1)),
             Attempt::FailsAt(at) => (at, LinkEvent::Refused),
         };
@@ -55,13 +55,13 @@ impl<P: Program> World<P> {
             }
             None => LinkEvent::Refused,
         };
-        let at = self.network.answer_arrives(self.now, link);
+        let at = self.network.syn_reply_arrival(self.now, link);
         self.schedule_for(self.cause, link, at, answer);
     }
 
     /// Handles the reply to a SYN that was sent while nothing was listening. The connect succeeds
     /// if a listener appeared before the SYN arrived.
-    pub(super) fn unheard(&mut self, link: LinkId) {
+    pub(super) fn syn_without_listener(&mut self, link: LinkId) {
         let arrived = self.network.connection(link).last_arrival(link);
         match self.network.listener(link).filter(|listener| listener.since <= arrived) {
             Some(listener) => {
@@ -82,7 +82,7 @@ impl<P: Program> World<P> {
         let connection = self.network.connection(link);
         match (connection.kind, connection.end(link).site()) {
             (Kind::Bus(_) | Kind::Replication, Some(Site::Node(node))) => {
-                self.take_in(node, ProcessInput::Connected(link));
+                self.deliver_input(node, ProcessInput::Connected(link));
             }
             (Kind::Call, Some(Site::Node(node))) => {
                 self.send_held(link);
@@ -106,7 +106,7 @@ impl<P: Program> World<P> {
         }
         match (connection.kind, connection.end(link).site()) {
             (Kind::Bus(_) | Kind::Replication, Some(Site::Node(node))) => {
-                self.take_in(node, ProcessInput::Lost(link, LinkLoss::Refused));
+                self.deliver_input(node, ProcessInput::Lost(link, LinkLoss::Refused));
             }
             (Kind::Call, Some(Site::Node(node))) => {
                 self.forget_end(link);
@@ -124,7 +124,7 @@ impl<P: Program> World<P> {
     /// Handles a message arriving at one end of a connection.
     #[inline]
     pub(super) fn arrival(&mut self, link: LinkId, message: Message) {
-        if link.is_opener() && self.network.connection(link).may_go_on(self.pass()) {
+        if link.is_opener() && self.network.connection(link).can_flush(self.pass()) {
             self.send_held(link);
         }
         let connection = self.network.connection(link);
@@ -135,9 +135,9 @@ impl<P: Program> World<P> {
         }
         match end.site() {
             Some(Site::Node(node)) if connection.kind == Kind::Call && link.is_opener() => {
-                self.answer(node, link, message);
+                self.call_message(node, link, message);
             }
-            Some(Site::Node(node)) => self.take_in(node, ProcessInput::Message(link, message)),
+            Some(Site::Node(node)) => self.deliver_input(node, ProcessInput::Message(link, message)),
             _ => self.client_message(link, message),
         }
     }
@@ -220,21 +220,21 @@ impl<P: Program> World<P> {
         } else {
             // Closing flushes any data delayed by Nagle's algorithm.
             self.network.connection_mut(link).nagle.acknowledge(self.now);
-            if self.network.connection(link).may_go_on(self.pass()) {
+            if self.network.connection(link).can_flush(self.pass()) {
                 self.send_held(link);
             }
             self.transmit(link, last);
-            if let Some(at) = self.network.gives_up_at(link) {
+            if let Some(at) = self.network.orphan_deadline(link) {
                 self.schedule_at(link, at.max(self.now), LinkEvent::Orphan);
             }
         }
-        self.reuse_if_over(link);
+        self.release_if_finished(link);
     }
 
     /// Discards the unsent data of an orphaned socket (§3.9.2). The peer never sees the close.
     pub(super) fn orphan(&mut self, link: LinkId) {
         self.fingerprint.absorb_event(EventTag::OrphanGivenUp, link.0);
-        if self.network.gives_up_at(link).is_some_and(|at| at <= self.now) {
+        if self.network.orphan_deadline(link).is_some_and(|at| at <= self.now) {
             self.drop_held(link);
         }
     }
@@ -247,7 +247,7 @@ impl<P: Program> World<P> {
         if was == EndState::Connecting {
             self.forget_end(link.other());
         }
-        self.reuse_if_over(link);
+        self.release_if_finished(link);
     }
 
     /// Marks an end as closed after it has observed the loss of the connection.
@@ -255,7 +255,7 @@ impl<P: Program> World<P> {
     pub(super) fn forget_end(&mut self, link: LinkId) {
         self.network.connection_mut(link).end_mut(link).state = EndState::Closed;
         self.drop_held(link);
-        self.reuse_if_over(link);
+        self.release_if_finished(link);
     }
 
     #[inline]
@@ -266,7 +266,7 @@ impl<P: Program> World<P> {
     }
 
     fn lose_held(&mut self, from: LinkId) {
-        self.network.go_on(from);
+        self.network.resume(from);
         let mut held = self.network.take_held(from);
         while let Some((_, message)) = self.network.next_held(&mut held) {
             self.lose(from, message);
@@ -278,16 +278,16 @@ impl<P: Program> World<P> {
         if let Message::Packet(packet) = message {
             self.stats.lost += 1;
             if self.observers.wants.packets {
-                self.record(What::Lost { link: from, packet: &packet });
+                self.record(RecordPayload::Lost { link: from, packet: &packet });
             }
             self.out.packets.give(packet);
         }
     }
 
     #[inline]
-    pub(super) fn reuse_if_over(&mut self, link: LinkId) {
+    pub(super) fn release_if_finished(&mut self, link: LinkId) {
         let connection = self.network.connection_mut(link);
-        if connection.is_over() && !connection.retired {
+        if connection.is_finished() && !connection.retired {
             connection.retired = true;
             self.out.free_connections.push(link.connection() as u32);
         }

@@ -16,13 +16,13 @@ impl<P: Program> RunningProcess<P> {
             return None;
         }
         if self.is_blocked() {
-            return self.inbox.iter().position(|pending| self.takes(&pending.arrived));
+            return self.inbox.iter().position(|pending| self.accepts_while_blocked(&pending.input));
         }
         if self.program.takes_in_peers() {
             return Some(0);
         }
         let is_bus = |link| matches!(network.connection(link).kind, Kind::Bus(_));
-        self.inbox.iter().position(|pending| !pending.arrived.link().is_some_and(is_bus))
+        self.inbox.iter().position(|pending| !pending.input.link().is_some_and(is_bus))
     }
 
     /// Ends a blocking read, if one is in progress.
@@ -40,7 +40,7 @@ impl<P: Program> World<P> {
         if let Some(running) = &mut self.machines[node.index()].running {
             running.load_step_due = true;
         }
-        self.due_in(node, span, ProcessTimer::Awake);
+        self.set_timer(node, span, ProcessTimer::Awake);
     }
 
     /// Blocks a process until data arrives on one connection or the timeout expires.
@@ -49,22 +49,22 @@ impl<P: Program> World<P> {
         running.read_timeouts += 1;
         let number = running.read_timeouts;
         running.busy = Busy::Reading(link, number);
-        self.due_in(node, limit, ProcessTimer::ReadTimeout(number));
+        self.set_timer(node, limit, ProcessTimer::ReadTimeout(number));
     }
 
     pub(super) fn read_timeout(&mut self, node: NodeNo, number: u32) {
         let Some(running) = &self.machines[node.index()].running else { return };
         if matches!(running.busy, Busy::Reading(_, current) if current == number) {
-            self.take_in(node, ProcessInput::ReadTimeout(number));
+            self.deliver_input(node, ProcessInput::ReadTimeout(number));
         }
     }
 
     /// Delivers an input that interrupts loading.
-    pub(super) fn take_at_once(&mut self, node: NodeNo, arrived: ProcessInput) {
+    pub(super) fn deliver_immediately(&mut self, node: NodeNo, input: ProcessInput) {
         if let Some(running) = &mut self.machines[node.index()].running {
             running.stop_reading();
         }
-        self.hand_over(node, arrived);
+        self.dispatch_input(node, input);
         self.wake(node);
     }
 }

@@ -40,10 +40,10 @@ pub(crate) struct Machine<P> {
     /// The time at which the drift was last set.
     pub(crate) drifts_since: Time,
     pub(crate) incarnations: Incarnation,
-    pub(crate) pid_draws: Box<Stream>,
+    pub(crate) pid_rng: Box<Stream>,
     pub(crate) running: Option<Box<RunningProcess<P>>>,
     /// Whether the listening sockets of a killed process are still open.
-    pub(crate) ports_outlive_it: bool,
+    pub(crate) ports_linger: bool,
 }
 
 /// A running process and its kernel-side state.
@@ -60,10 +60,10 @@ pub(crate) struct RunningProcess<P> {
     /// The inputs waiting to be read.
     pub(crate) inbox: VecDeque<Pending>,
     /// Whether the process has postponed its `beforeSleep` work because more input was waiting.
-    pub(crate) owes_rest: bool,
+    pub(crate) before_sleep_pending: bool,
     /// Whether a cron tick came due while the process was blocked.
     pub(crate) tick_overdue: bool,
-    pub(crate) loop_draws: Stream,
+    pub(crate) loop_rng: Stream,
     /// A counter that identifies the current call timeout.
     pub(crate) call_timeouts: u32,
     /// Whether the process resumes loading once it has read its pending input.
@@ -92,10 +92,10 @@ pub(crate) struct SyncCall {
     pub(crate) link: LinkId,
     pub(crate) connected: bool,
     /// Whether the connect has timed out and the process has gone on to write anyway.
-    pub(crate) written_blindly: bool,
+    pub(crate) connect_timed_out: bool,
     pub(crate) timeout: Span,
     /// The ID of the current timeout. Earlier timers are ignored.
-    pub(crate) limit: u32,
+    pub(crate) timeout_id: u32,
     pub(crate) expected: usize,
     pub(crate) replies: Vec<Reply>,
 }
@@ -105,7 +105,7 @@ pub(crate) struct SyncCall {
 pub(crate) struct Pending {
     pub(crate) id: EventId,
     pub(crate) cause: EventId,
-    pub(crate) arrived: ProcessInput,
+    pub(crate) input: ProcessInput,
 }
 
 #[derive(Debug, Clone)]
@@ -173,7 +173,7 @@ impl<P> Machine<P> {
     pub(crate) fn next_pid(&mut self) -> u32 {
         match self.setup.pids.get(self.incarnations as usize) {
             Some(pid) => *pid,
-            None => self.setup.host.first_pid.saturating_add(self.pid_draws.below(30_000)),
+            None => self.setup.host.first_pid.saturating_add(self.pid_rng.below(30_000)),
         }
     }
 }
@@ -186,21 +186,21 @@ impl<P> RunningProcess<P> {
     }
 
     /// Returns true and clears the overdue flag if an overdue cron can run now.
-    pub(crate) fn runs_overdue_cron(&mut self) -> bool {
+    pub(crate) fn take_overdue_cron(&mut self) -> bool {
         !self.is_blocked() && !self.load_step_due && std::mem::take(&mut self.tick_overdue)
     }
 
     /// Returns true if an input is accepted even while blocked. This covers the target of a
     /// blocking read, and SIGTERM during loading.
-    pub(crate) fn takes(&self, arrived: &ProcessInput) -> bool {
+    pub(crate) fn accepts_while_blocked(&self, input: &ProcessInput) -> bool {
         let loads = self.load_step_due || matches!(self.busy, Busy::Reading(..));
         !self.paused
-            && match arrived {
+            && match input {
                 ProcessInput::Terminate => loads,
                 ProcessInput::ReadTimeout(number) => {
                     matches!(self.busy, Busy::Reading(_, current) if current == *number)
                 }
-                _ => matches!(self.busy, Busy::Reading(link, _) if arrived.link() == Some(link)),
+                _ => matches!(self.busy, Busy::Reading(link, _) if input.link() == Some(link)),
             }
     }
 
@@ -211,7 +211,7 @@ impl<P> RunningProcess<P> {
         let inbox = std::mem::take(&mut self.inbox).into_iter().enumerate();
         let mut inbox: Vec<(usize, Pending)> = inbox
             .map(|(at, pending)| {
-                let link = pending.arrived.link();
+                let link = pending.input.link();
                 (link.map_or(at, |link| *firsts.entry(link).or_insert(at)), pending)
             })
             .collect();

@@ -1,7 +1,7 @@
 //! Measurement and enforcement of the [memory budget](sim_node::effect::memory).
 
 use crate::network::message::Message;
-use crate::world::event::{Happening, LinkEvent};
+use crate::world::event::{WorldEvent, LinkEvent};
 use crate::world::machine::ProcessInput;
 use crate::world::{ClientOwner, Program, World};
 use sim_node::effect::LinkId;
@@ -42,7 +42,7 @@ impl<P: Program> World<P> {
     #[inline]
     pub(super) fn review_memory(&mut self) {
         if self.out.memory.begin_command() {
-            self.take_census();
+            self.recount_memory();
         }
     }
 
@@ -51,7 +51,7 @@ impl<P: Program> World<P> {
     #[inline]
     pub(super) fn enforce_memory_budget(&mut self) {
         if self.out.memory.is_census_due() {
-            self.take_census();
+            self.recount_memory();
         }
         self.stop_if_refused();
     }
@@ -59,7 +59,7 @@ impl<P: Program> World<P> {
     /// Recounts memory after a dataset is copied or freed, unless usage is negligible.
     pub(super) fn review_bulk_change(&mut self) {
         if self.out.memory.used() > self.out.memory.slack() {
-            self.take_census();
+            self.recount_memory();
         }
     }
 
@@ -94,7 +94,7 @@ impl<P: Program> World<P> {
     }
 
     #[cold]
-    fn take_census(&mut self) {
+    fn recount_memory(&mut self) {
         let mut tally = MemoryTally::default();
         for machine in &mut self.machines {
             tally.objects += 1;
@@ -109,7 +109,7 @@ impl<P: Program> World<P> {
             tally.objects += own.objects;
             tally.all(&running.deferred);
             for pending in &running.inbox {
-                if let ProcessInput::Message(_, message) = &pending.arrived {
+                if let ProcessInput::Message(_, message) = &pending.input {
                     message.tally(&mut tally);
                 }
             }
@@ -117,7 +117,7 @@ impl<P: Program> World<P> {
         tally.all(self.snapshots.values().filter_map(|snapshot| snapshot.keys()));
         for event in self.queue.items() {
             tally.objects += 1;
-            if let Happening::At(_, LinkEvent::Arrival(message)) = &event.what {
+            if let WorldEvent::Link(_, LinkEvent::Arrival(message)) = &event.what {
                 message.tally(&mut tally);
             }
         }

@@ -35,10 +35,10 @@ pub mod schedule;
 pub mod served;
 mod settled;
 pub mod setup;
-mod spare;
+mod box_pool;
 pub mod stats;
 mod storage;
-pub mod traps;
+pub mod interception;
 pub mod view;
 
 #[cfg(test)]
@@ -48,12 +48,12 @@ use std::collections::BTreeMap;
 
 pub use crate::network::graph;
 pub use crate::network::{NodeNo, Site};
-pub use crate::world::clients::{ClientEvent, ClientNo, ClientOwner, News, ToolNo, WorkloadClient};
+pub use crate::world::clients::{ClientEvent, ClientNo, ClientOwner, ClientNotification, ToolNo, WorkloadClient};
 pub use crate::world::error::{BudgetSpent, FaultError};
 pub use crate::world::fault::Fault;
 pub use crate::world::formation::{Formation, FormedMaster, Start};
 pub use crate::world::machine::ProcessStatus;
-pub use crate::world::observe::{Observer, Record, Wants, What};
+pub use crate::world::observe::{Observer, Record, Wants, RecordPayload};
 pub use crate::world::program::Program;
 pub use crate::world::setup::{NodeSetup, Setup};
 pub use crate::world::stats::Stats;
@@ -63,8 +63,8 @@ use crate::network::Network;
 use crate::network::graph::Paths;
 use crate::world::clients::OpenClients;
 use crate::world::disk::DiskConfig;
-use crate::world::event::{Happening, Incarnation, LinkEvent, QueuedEvent};
-use crate::world::fingerprint::{Fingerprint, OutsideTag};
+use crate::world::event::{WorldEvent, Incarnation, LinkEvent, QueuedEvent};
+use crate::world::fingerprint::{Fingerprint, ExternalTag};
 use crate::world::lane::Lane;
 use crate::world::machine::Machine;
 use crate::world::memory::OverrunPolicy;
@@ -72,9 +72,9 @@ use crate::world::observe::Observers;
 use crate::world::points::Armed;
 use crate::world::queue::{EventId, EventKey, Queue};
 use crate::world::remote::RemoteServers;
-use crate::world::spare::Spare;
+use crate::world::box_pool::BoxPool;
 use crate::world::storage::{SlowDisk, Snapshot};
-use crate::world::traps::Traps;
+use crate::world::interception::Interceptors;
 use sim_node::Node;
 use sim_node::effect::memory::MemoryLedger;
 use sim_node::effect::{LinkId, Outbox};
@@ -91,7 +91,7 @@ pub struct World<P: Program = Node> {
     seed: Seed,
     start: Wall,
     crash_report: Span,
-    input_takes: Span,
+    input_cost: Span,
     event_budget: u64,
     overrun: OverrunPolicy,
     now: Time,
@@ -107,9 +107,9 @@ pub struct World<P: Program = Node> {
     remote: RemoteServers,
     ids: Ids,
     out: Outbox,
-    spare_messages: Spare<ReplMessage>,
-    spare_replies: Spare<Reply>,
-    traps: Traps,
+    spare_messages: BoxPool<ReplMessage>,
+    spare_replies: BoxPool<Reply>,
+    interceptors: Interceptors,
     /// The crash point armed on each node.
     armed: BTreeMap<NodeNo, Armed>,
     disk_config: DiskConfig,
@@ -145,22 +145,22 @@ impl<P: Program> World<P> {
             formation.write_disks(seed, &mut ids, &mut setup.nodes);
         }
         let count = u32::try_from(setup.nodes.len()).unwrap_or(u32::MAX);
-        let ips = setup.nodes.iter().map(|its| its.ip);
+        let ips = setup.nodes.iter().map(|node_setup| node_setup.ip);
         let mut network = Network::new(setup.network, seed, ips);
-        for (node, its) in (0..count).map(NodeNo).zip(&setup.nodes) {
-            for port in [its.config.port, its.config.port.saturating_add(Endpoint::BUS_PORT_OFFSET)]
+        for (node, node_setup) in (0..count).map(NodeNo).zip(&setup.nodes) {
+            for port in [node_setup.config.port, node_setup.config.port.saturating_add(Endpoint::BUS_PORT_OFFSET)]
             {
-                network.ports_mut().claim(its.ip, port, node);
+                network.ports_mut().claim(node_setup.ip, port, node);
             }
         }
         let disk_config = setup.disks;
         let machines = (0..).zip(setup.nodes);
-        let machines = machines.map(|(node, its)| Machine::new(seed, node, its, disk_config));
+        let machines = machines.map(|(node, node_setup)| Machine::new(seed, node, node_setup, disk_config));
         let mut world = World {
             seed,
             start: setup.start,
             crash_report: setup.crash_report,
-            input_takes: setup.input_takes,
+            input_cost: setup.input_takes,
             event_budget: setup.event_budget,
             overrun: OverrunPolicy::Continue,
             now: Time::ZERO,
@@ -179,9 +179,9 @@ impl<P: Program> World<P> {
                 frames: true,
                 ..Outbox::default()
             },
-            spare_messages: Spare::default(),
-            spare_replies: Spare::default(),
-            traps: Traps::new(),
+            spare_messages: BoxPool::default(),
+            spare_replies: BoxPool::default(),
+            interceptors: Interceptors::new(),
             armed: BTreeMap::new(),
             disk_config,
             slow_disks: BTreeMap::new(),
@@ -200,12 +200,12 @@ impl<P: Program> World<P> {
 
     fn schedule_start(&mut self, formation: Formation) {
         if formation.start == Start::Settled {
-            return self.schedule(self.now, Happening::Settled(Box::new(formation)));
+            return self.schedule(self.now, WorldEvent::Settled(Box::new(formation)));
         }
         for node in formation.members().filter(|&node| formation.is_present(node)) {
-            let mut draws = self.seed.stream(Purpose::Loop, u64::from(node.0), u64::MAX);
-            let at = self.now + draws.span(Span::ZERO, formation.spread);
-            self.schedule(at, Happening::Start(node));
+            let mut rng = self.seed.stream(Purpose::Loop, u64::from(node.0), u64::MAX);
+            let at = self.now + rng.span(Span::ZERO, formation.spread);
+            self.schedule(at, WorldEvent::Start(node));
         }
     }
 
@@ -267,8 +267,8 @@ impl<P: Program> World<P> {
     #[must_use]
     pub fn nodes_conf(&self, node: NodeNo) -> Option<String> {
         let Disk { nodes_conf, formed, .. } = self.disk(node)?;
-        let begun = || formed.as_ref()?.config_text(self.first_id(node)?, self.start.millis());
-        nodes_conf.as_deref().map(str::to_owned).or_else(begun)
+        let initial = || formed.as_ref()?.config_text(self.first_id(node)?, self.start.millis());
+        nodes_conf.as_deref().map(str::to_owned).or_else(initial)
     }
 
     /// Returns the lines of a node's redis.conf.
@@ -348,14 +348,14 @@ impl<P: Program> World<P> {
             }
         } else if let Some((key, event)) = self.queue.pop() {
             self.begin(key, event.cause);
-            self.happen(event.what);
+            self.dispatch(event.what);
         }
         Ok(true)
     }
 
     /// Like `step_until`, but advances the clock to `limit` if no event is due.
     #[inline]
-    pub(crate) fn step_or_pass(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
+    pub(crate) fn step_or_advance(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let happened = self.step_until(limit)?;
         if !happened {
             self.now = self.now.max(limit);
@@ -368,7 +368,7 @@ impl<P: Program> World<P> {
     /// # Errors
     /// Returns an error if the event budget is exhausted.
     pub fn run_until(&mut self, time: Time) -> Result<(), BudgetSpent> {
-        while self.step_or_pass(time)? {}
+        while self.step_or_advance(time)? {}
         Ok(())
     }
 
@@ -383,11 +383,11 @@ impl<P: Program> World<P> {
     }
 
     /// Starts an event for an external action, which has no cause inside the simulation.
-    fn begin_outside(&mut self, tag: OutsideTag, subject: u32) {
+    fn begin_external(&mut self, tag: ExternalTag, subject: u32) {
         self.current = self.fresh_id();
         self.cause = EventId::OUTSIDE;
         self.fingerprint.absorb(self.now.0);
-        self.fingerprint.absorb_outside(tag, subject);
+        self.fingerprint.absorb_external(tag, subject);
     }
 
     #[inline]
@@ -407,40 +407,40 @@ impl<P: Program> World<P> {
     #[inline]
     fn schedule_for(&mut self, cause: EventId, link: LinkId, at: Time, what: LinkEvent) {
         self.network.connection_mut(link).references += 1;
-        self.put(cause, at, Happening::At(link, what));
+        self.enqueue(cause, at, WorldEvent::Link(link, what));
     }
 
-    fn schedule(&mut self, at: Time, what: Happening) {
-        self.put(self.current, at, what);
+    fn schedule(&mut self, at: Time, what: WorldEvent) {
+        self.enqueue(self.current, at, what);
     }
 
     #[inline]
-    fn put(&mut self, cause: EventId, at: Time, what: Happening) {
+    fn enqueue(&mut self, cause: EventId, at: Time, what: WorldEvent) {
         assert!(at >= self.now, "cannot schedule an event in the past");
         let id = self.fresh_id();
         self.queue.push(EventKey { at, id }, QueuedEvent { cause, what });
     }
 
-    fn happen(&mut self, what: Happening) {
+    fn dispatch(&mut self, what: WorldEvent) {
         match what {
-            Happening::At(link, what) => {
-                self.happen_at(link, what);
+            WorldEvent::Link(link, what) => {
+                self.dispatch_link_event(link, what);
                 self.drop_reference(link);
             }
-            Happening::Start(node) => self.start_formed(node),
-            Happening::Settled(formation) => self.begin_settled(&formation),
-            Happening::Reseed(seed) => self.reseed(seed),
-            Happening::PortsClose(node, incarnation) => self.ports_close(node, incarnation),
-            Happening::Due(node, incarnation, due) => self.due(node, incarnation, due),
+            WorldEvent::Start(node) => self.start_formed(node),
+            WorldEvent::Settled(formation) => self.begin_settled(&formation),
+            WorldEvent::Reseed(seed) => self.reseed(seed),
+            WorldEvent::PortsClose(node, incarnation) => self.ports_close(node, incarnation),
+            WorldEvent::Timer(node, incarnation, due) => self.fire_timer(node, incarnation, due),
         }
     }
 
     #[inline]
-    fn happen_at(&mut self, link: LinkId, what: LinkEvent) {
+    fn dispatch_link_event(&mut self, link: LinkId, what: LinkEvent) {
         match what {
             LinkEvent::Syn => self.syn(link),
             LinkEvent::SynAck => self.syn_ack(link),
-            LinkEvent::Unheard => self.unheard(link),
+            LinkEvent::NoListener => self.syn_without_listener(link),
             LinkEvent::Refused => self.refused(link),
             LinkEvent::Retry(attempt) => self.retry(link, attempt),
             LinkEvent::Arrival(message) => self.arrival(link, message),
@@ -452,12 +452,12 @@ impl<P: Program> World<P> {
     #[inline]
     fn drop_reference(&mut self, link: LinkId) {
         self.network.connection_mut(link).references -= 1;
-        self.reuse_if_over(link);
+        self.release_if_finished(link);
     }
 
     /// Sends a record to the observers.
     #[inline]
-    fn record(&mut self, what: What<'_>) {
+    fn record(&mut self, what: RecordPayload<'_>) {
         let record = Record {
             at: self.now,
             wall: self.wall(),

@@ -19,7 +19,7 @@ use crate::network::{NodeNo, Site};
 use crate::world::clients::{ClientEvent, ClientNo};
 pub use crate::world::fault::Fault;
 use crate::world::queue::EventId;
-use crate::world::traps::{MessageFilter, Trap};
+use crate::world::interception::{MessageFilter, Interception};
 use sim_node::config::Mode;
 use sim_node::effect::{Exit, LinkId, LinkLoss, Notice};
 use sim_node::wire::packet::Packet;
@@ -106,24 +106,24 @@ impl Wants {
     }
 
     /// Returns true if this subscription includes the record.
-    pub fn covers(&self, what: &What<'_>) -> bool {
+    pub fn covers(&self, what: &RecordPayload<'_>) -> bool {
         match what {
-            What::Log { level, .. } => self.log.is_some_and(|lowest| *level >= lowest),
-            What::Sent { .. } | What::Delivered { .. } | What::Lost { .. } => self.packets,
-            What::Connecting { .. } | What::LinkUp { .. } | What::LinkDown { .. } => self.links,
-            What::Started { .. }
-            | What::Crashed { .. }
-            | What::Ended { .. }
-            | What::Fault(_)
-            | What::Trapped(..) => self.faults,
-            What::Notice { notice, .. } if notice.is_belief() => self.beliefs,
-            What::Notice { .. } => self.notices,
-            What::Command { .. }
-            | What::Reply { .. }
-            | What::ClientDials { .. }
-            | What::ClientSends { .. }
-            | What::ClientHears { .. } => self.commands,
-            What::Saved { .. } => self.disk,
+            RecordPayload::Log { level, .. } => self.log.is_some_and(|lowest| *level >= lowest),
+            RecordPayload::Sent { .. } | RecordPayload::Delivered { .. } | RecordPayload::Lost { .. } => self.packets,
+            RecordPayload::Connecting { .. } | RecordPayload::LinkUp { .. } | RecordPayload::LinkDown { .. } => self.links,
+            RecordPayload::Started { .. }
+            | RecordPayload::Crashed { .. }
+            | RecordPayload::Ended { .. }
+            | RecordPayload::Fault(_)
+            | RecordPayload::Trapped(..) => self.faults,
+            RecordPayload::Notice { notice, .. } if notice.is_view_notice() => self.beliefs,
+            RecordPayload::Notice { .. } => self.notices,
+            RecordPayload::Command { .. }
+            | RecordPayload::Reply { .. }
+            | RecordPayload::ClientDials { .. }
+            | RecordPayload::ClientSends { .. }
+            | RecordPayload::ClientHears { .. } => self.commands,
+            RecordPayload::Saved { .. } => self.disk,
         }
     }
 }
@@ -142,12 +142,12 @@ pub struct Record<'a> {
     /// an external actor.
     pub cause: EventId,
     /// The contents of the record.
-    pub what: What<'a>,
+    pub what: RecordPayload<'a>,
 }
 
 /// The payload of a [`Record`].
 #[derive(Debug, Clone, Copy)]
-pub enum What<'a> {
+pub enum RecordPayload<'a> {
     /// A process wrote a log line.
     Log {
         node: NodeNo,
@@ -226,7 +226,7 @@ pub enum What<'a> {
     /// A fault was applied.
     Fault(&'a Fault),
     /// A message matched an interception rule.
-    Trapped(MessageFilter, Trap),
+    Trapped(MessageFilter, Interception),
     /// A node reported a protocol event or a view change.
     Notice {
         node: NodeNo,

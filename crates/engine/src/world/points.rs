@@ -8,7 +8,7 @@ use std::slice;
 
 use crate::network::NodeNo;
 use crate::world::observe::Fault;
-use crate::world::{FaultError, Program, What, World};
+use crate::world::{FaultError, Program, RecordPayload, World};
 use sim_node::Milestone;
 use sim_node::effect::Effect;
 use sim_node::wire::packet::MessageType;
@@ -78,7 +78,7 @@ impl Point {
 
 /// Truncates the effects at a crash point, for when `save_first` is off and they run in emission
 /// order.
-fn cut_as_it_comes(point: Point, effects: &mut Vec<Effect>) {
+fn truncate_in_emission_order(point: Point, effects: &mut Vec<Effect>) {
     let Some(at) = effects.iter().position(|effect| point.is_reached(slice::from_ref(effect)))
     else {
         return;
@@ -113,7 +113,7 @@ pub(super) fn write_before_sending(effects: &mut [Effect], save_first: bool) {
     };
     let end = effects.iter().position(is_end).unwrap_or(effects.len());
     for pass in effects[..end].split_mut(|effect| matches!(effect, Effect::PassEnds)) {
-        if let Some(first) = pass.iter().position(Effect::leaves_the_process) {
+        if let Some(first) = pass.iter().position(Effect::is_output) {
             pass[first..].sort_by_key(|effect| !comes_first(effect));
         }
     }
@@ -129,7 +129,7 @@ impl<P: Program> World<P> {
         if self.armed.contains_key(&node) {
             return Err(FaultError::IsArmed);
         }
-        self.interfere(&Fault::Arm(node, armed));
+        self.begin_fault(&Fault::Arm(node, armed));
         self.armed.insert(node, armed);
         Ok(())
     }
@@ -140,7 +140,7 @@ impl<P: Program> World<P> {
     /// Returns an error if no point is armed, including when it has already fired.
     pub fn disarm(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.armed.remove(&node).ok_or(FaultError::NotArmed)?;
-        self.interfere(&Fault::Disarm(node));
+        self.begin_fault(&Fault::Disarm(node));
         Ok(())
     }
 
@@ -152,7 +152,7 @@ impl<P: Program> World<P> {
 
     /// If the effects reach the node's crash point, drops those after it and returns how the
     /// process dies.
-    pub(super) fn cut_short(
+    pub(super) fn apply_crash_point(
         &mut self,
         node: NodeNo,
         effects: &mut Vec<Effect>,
@@ -164,21 +164,21 @@ impl<P: Program> World<P> {
         self.armed.remove(&node);
         match self.disk_config.save_first {
             true => effects.retain_mut(|effect| point.comes_after(effect)),
-            false => cut_as_it_comes(point, effects),
+            false => truncate_in_emission_order(point, effects),
         }
         Some(blow)
     }
 
     /// Kills a process that has reached its crash point.
-    pub(super) fn strike(&mut self, node: NodeNo, blow: DeathKind) {
-        let fault = match blow {
+    pub(super) fn kill_at_crash_point(&mut self, node: NodeNo, death: DeathKind) {
+        let fault = match death {
             DeathKind::Kill => Fault::Kill(node),
             DeathKind::PowerOff => Fault::PowerOff(node),
         };
         if self.observers.wants.faults {
-            self.record(What::Fault(&fault));
+            self.record(RecordPayload::Fault(&fault));
         }
-        match blow {
+        match death {
             DeathKind::Kill => self.end_process(node, None),
             DeathKind::PowerOff => self.lose_power(node),
         }
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pass_decides_writes_syncs_and_then_sends_0_1_2() {
+    fn iteration_logs_writes_syncs_then_sends_0_1_2() {
         assert_eq!(done(Point::AfterVote), "l");
         assert_eq!(done(Point::BeforeSave), "l");
         assert_eq!(done(Point::BeforeFsync), "lw");
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_next_pass_writes_does_not_come_before_what_this_one_sends_0_4() {
+    fn writes_are_not_moved_across_iterations_0_4() {
         let mut effects = vec![
             send(MessageType::Ping),
             save(false),
@@ -252,10 +252,10 @@ mod tests {
     }
 
     #[test]
-    fn output_that_waits_for_nothing_has_left_before_the_vote_is_written() {
+    fn vote_is_sent_before_save_without_save_first() {
         let done = |point| {
             let mut effects = vec![send(MessageType::Ping), send(MessageType::AuthAck), save(true)];
-            cut_as_it_comes(point, &mut effects);
+            truncate_in_emission_order(point, &mut effects);
             effects.iter().map(letter).collect::<String>()
         };
         assert_eq!(done(Point::AfterVote), "s");
@@ -266,14 +266,14 @@ mod tests {
     }
 
     #[test]
-    fn a_save_without_a_sync_is_not_the_point_before_a_sync() {
+    fn before_fsync_requires_a_sync() {
         assert!(!Point::BeforeFsync.is_reached(&[save(false)]));
         assert!(Point::BeforeFsync.is_reached(&[save(false), save(true)]));
         assert!(Point::BeforeSave.is_reached(&[save(false)]));
     }
 
     #[test]
-    fn what_is_behind_a_sleep_is_not_written_before_it() {
+    fn writes_are_not_moved_before_a_sleep() {
         let mut effects =
             vec![send(MessageType::Ping), Effect::Sleep(sim_store::time::Span(1)), save(true)];
         write_before_sending(&mut effects, true);
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_synced_before_a_reply_also_if_the_configuration_is_not() {
+    fn aof_is_synced_before_sending_without_save_first() {
         let mut effects = vec![send(MessageType::Ping), save(true), Effect::SyncKeys];
         write_before_sending(&mut effects, false);
         assert!(matches!(effects[0], Effect::SyncKeys));

@@ -36,7 +36,7 @@ pub trait Program: Sized {
     fn settle_replica(
         &mut self,
         _end: &LinkEnd,
-        _its: &Config,
+        _replica_config: &Config,
         _ctx: &mut Ctx<'_>,
     ) -> Option<Arc<Dump>> {
         None
@@ -87,7 +87,7 @@ impl Program for Node {
 
     #[inline]
     fn passes_quietly(&mut self, now: Wall) -> bool {
-        Node::passes_quietly(self, now.millis())
+        Node::try_skip_cron(self, now.millis())
     }
 
     fn settle(&mut self, links: &[Option<LinkId>], ctx: &mut Ctx<'_>) {
@@ -97,10 +97,10 @@ impl Program for Node {
     fn settle_replica(
         &mut self,
         end: &LinkEnd,
-        its: &Config,
+        replica_config: &Config,
         ctx: &mut Ctx<'_>,
     ) -> Option<Arc<Dump>> {
-        Node::settle_replica(self, ctx, end, its)
+        Node::settle_replica(self, ctx, end, replica_config)
     }
 
     fn settle_upstream(&mut self, link: LinkId, sent: &Arc<Dump>, ctx: &mut Ctx<'_>) {
@@ -112,7 +112,7 @@ impl Program for Node {
     }
 
     fn takes_in_peers(&self) -> bool {
-        Node::takes_in_peers(self)
+        Node::accepts_bus_links(self)
     }
 
     fn tick_period(&self) -> Span {

@@ -36,10 +36,10 @@ const SLOTS: usize = 1 << SLOT_BITS;
 const WHEELS: usize = (u64::BITS - TICK_BITS).div_ceil(SLOT_BITS) as usize;
 
 /// The target size of the sorted vector. At twice this size, the later half is evicted.
-const FEW: usize = 16;
+const SORTED_TARGET: usize = 16;
 
 /// The terminator of a linked list in the slab.
-const NOWHERE: u32 = u32::MAX;
+const NIL: u32 = u32::MAX;
 
 /// A priority queue with O(1) push and pop, provided that few events share a tick.
 #[derive(Debug, Clone)]
@@ -48,13 +48,13 @@ pub struct Queue<T> {
     /// wheels.
     soon: Vec<(EventKey, T)>,
     /// The overflow from the current tick, which precedes everything in the wheels.
-    crowd: Crowd,
+    overflow: OverflowHeap,
     wheels: Wheels<T>,
 }
 
 /// A heap of slab indices for events that overflowed the sorted vector.
 #[derive(Debug, Clone)]
-struct Crowd {
+struct OverflowHeap {
     heap: BinaryHeap<Reverse<(EventKey, u32)>>,
     /// An upper bound on the keys in the heap.
     latest: EventKey,
@@ -67,11 +67,11 @@ struct Wheels<T> {
     tick: u64,
     wheels: Box<[Wheel; WHEELS]>,
     /// A bitmap of the non-empty wheels.
-    turning: u16,
+    occupied: u16,
     /// The smallest key in the wheels.
     earliest: EventKey,
     /// The slab that stores the items.
-    places: Vec<QueuePlace<T>>,
+    entries: Vec<QueueEntry<T>>,
     /// The head of the slab's free list.
     free: u32,
 }
@@ -91,28 +91,28 @@ struct QueueSlot {
 }
 
 #[derive(Debug, Clone)]
-struct QueuePlace<T> {
+struct QueueEntry<T> {
     key: EventKey,
     item: Option<T>,
     next: u32,
 }
 
 impl QueueSlot {
-    const EMPTY: QueueSlot = QueueSlot { first: NOWHERE, earliest: EventKey::NEVER };
+    const EMPTY: QueueSlot = QueueSlot { first: NIL, earliest: EventKey::NEVER };
 }
 
 impl<T> Default for Queue<T> {
     fn default() -> Queue<T> {
         Queue {
-            soon: Vec::with_capacity(2 * FEW + 1),
-            crowd: Crowd { heap: BinaryHeap::new(), latest: EventKey::NEVER },
+            soon: Vec::with_capacity(2 * SORTED_TARGET + 1),
+            overflow: OverflowHeap { heap: BinaryHeap::new(), latest: EventKey::NEVER },
             wheels: Wheels {
                 tick: 0,
                 wheels: Box::new([Wheel { occupied: 0, slots: [QueueSlot::EMPTY; SLOTS] }; WHEELS]),
-                turning: 0,
+                occupied: 0,
                 earliest: EventKey::NEVER,
-                places: Vec::new(),
-                free: NOWHERE,
+                entries: Vec::new(),
+                free: NIL,
             },
         }
     }
@@ -121,15 +121,15 @@ impl<T> Default for Queue<T> {
 impl<T> Queue<T> {
     #[inline]
     pub fn push(&mut self, key: EventKey, item: T) {
-        if !self.crowd.heap.is_empty() {
-            return self.push_beside_crowd(key, item);
+        if !self.overflow.heap.is_empty() {
+            return self.push_with_overflow(key, item);
         }
         let last = self.soon.first().map_or(EventKey::NEVER, |(last, _)| *last);
-        let is_soon = key < self.wheels.earliest && (self.soon.len() < FEW || key < last);
+        let is_soon = key < self.wheels.earliest && (self.soon.len() < SORTED_TARGET || key < last);
         if is_soon || tick_of(key) <= self.wheels.tick {
-            self.sort_in(key, item);
-            if self.soon.len() > 2 * FEW {
-                self.put_off();
+            self.insert_sorted(key, item);
+            if self.soon.len() > 2 * SORTED_TARGET {
+                self.evict();
             }
         } else {
             self.wheels.put(key, item);
@@ -140,7 +140,7 @@ impl<T> Queue<T> {
     #[inline]
     pub fn pop(&mut self) -> Option<(EventKey, T)> {
         if self.soon.is_empty() {
-            self.fetch();
+            self.refill();
         }
         self.soon.pop()
     }
@@ -151,7 +151,7 @@ impl<T> Queue<T> {
     pub fn peek(&self) -> EventKey {
         match self.soon[..] {
             [.., (key, _)] => key,
-            [] => match self.crowd.heap.peek() {
+            [] => match self.overflow.heap.peek() {
                 Some(Reverse((key, _))) => *key,
                 None => self.wheels.earliest,
             },
@@ -159,72 +159,72 @@ impl<T> Queue<T> {
     }
 
     /// Refills the sorted vector from the heap or the wheels.
-    fn fetch(&mut self) {
-        while let Some(Reverse((key, at))) = self.crowd.heap.pop() {
+    fn refill(&mut self) {
+        while let Some(Reverse((key, at))) = self.overflow.heap.pop() {
             if let Some(item) = self.wheels.take(at) {
                 self.soon.push((key, item));
             }
-            if self.soon.len() == FEW {
+            if self.soon.len() == SORTED_TARGET {
                 break;
             }
         }
         self.soon.reverse();
-        while self.soon.is_empty() && self.wheels.turning != 0 {
-            self.wheels.turn(&mut self.soon);
+        while self.soon.is_empty() && self.wheels.occupied != 0 {
+            self.wheels.advance(&mut self.soon);
         }
     }
 
     /// The slow path of `push`, used while the overflow heap is not empty.
     #[cold]
-    fn push_beside_crowd(&mut self, key: EventKey, item: T) {
+    fn push_with_overflow(&mut self, key: EventKey, item: T) {
         if self.soon.first().is_some_and(|(last, _)| key < *last) {
-            self.sort_in(key, item);
-            if self.soon.len() > 2 * FEW {
-                self.put_off();
+            self.insert_sorted(key, item);
+            if self.soon.len() > 2 * SORTED_TARGET {
+                self.evict();
             }
-        } else if key < self.crowd.latest || tick_of(key) <= self.wheels.tick {
-            self.crowd.join(key, self.wheels.store(key, item));
+        } else if key < self.overflow.latest || tick_of(key) <= self.wheels.tick {
+            self.overflow.push(key, self.wheels.store(key, item));
         } else {
             self.wheels.put(key, item);
         }
     }
 
     #[inline]
-    fn sort_in(&mut self, key: EventKey, item: T) {
+    fn insert_sorted(&mut self, key: EventKey, item: T) {
         let earlier = self.soon.iter().rev().take_while(|(other, _)| is_earlier(*other, key));
-        let behind = self.soon.len() - earlier.count();
-        self.soon.insert(behind, (key, item));
+        let index = self.soon.len() - earlier.count();
+        self.soon.insert(index, (key, item));
     }
 
     /// Evicts the latest events from the sorted vector. They go into the wheels if possible, and
     /// otherwise into the overflow heap.
     #[cold]
-    fn put_off(&mut self) {
-        if self.crowd.heap.is_empty() && self.put_into_wheels() > 0 {
+    fn evict(&mut self) {
+        if self.overflow.heap.is_empty() && self.put_into_wheels() > 0 {
             return;
         }
-        let Queue { soon, crowd, wheels } = self;
-        soon.drain(..soon.len() - FEW)
-            .for_each(|(key, item)| crowd.join(key, wheels.store(key, item)));
+        let Queue { soon, overflow: crowd, wheels } = self;
+        soon.drain(..soon.len() - SORTED_TARGET)
+            .for_each(|(key, item)| crowd.push(key, wheels.store(key, item)));
     }
 
     /// Moves events that are past the current tick into the wheels, and returns how many were
     /// moved.
     fn put_into_wheels(&mut self) -> usize {
         let wheels = &mut self.wheels;
-        if wheels.turning == 0 {
+        if wheels.occupied == 0 {
             let next = self.soon.last().map_or(0, |(next, _)| tick_of(*next));
             wheels.tick = wheels.tick.max(next);
         }
         let is_late = |(key, _): &&(EventKey, T)| tick_of(*key) > wheels.tick;
-        let late = self.soon.iter().take(FEW).take_while(is_late).count();
+        let late = self.soon.iter().take(SORTED_TARGET).take_while(is_late).count();
         self.soon.drain(..late).for_each(|(key, item)| wheels.put(key, item));
         late
     }
 }
 
-impl Crowd {
-    fn join(&mut self, key: EventKey, at: u32) {
+impl OverflowHeap {
+    fn push(&mut self, key: EventKey, at: u32) {
         self.latest = if self.heap.is_empty() { key } else { self.latest.max(key) };
         self.heap.push(Reverse((key, at)));
     }
@@ -241,23 +241,23 @@ impl<T> Wheels<T> {
     /// Stores an item in the slab and returns its index.
     #[inline]
     fn store(&mut self, key: EventKey, item: T) -> u32 {
-        let place = QueuePlace { key, item: Some(item), next: NOWHERE };
+        let entry = QueueEntry { key, item: Some(item), next: NIL };
         let at = self.free;
-        if let Some(free) = self.places.get_mut(at as usize) {
+        if let Some(free) = self.entries.get_mut(at as usize) {
             self.free = free.next;
-            *free = place;
+            *free = entry;
             return at;
         }
-        self.places.push(place);
-        self.places.len() as u32 - 1
+        self.entries.push(entry);
+        self.entries.len() as u32 - 1
     }
 
     /// Removes an item from the slab.
     #[inline]
     fn take(&mut self, at: u32) -> Option<T> {
-        let place = self.places.get_mut(at as usize)?;
-        place.next = std::mem::replace(&mut self.free, at);
-        place.item.take()
+        let entry = self.entries.get_mut(at as usize)?;
+        entry.next = std::mem::replace(&mut self.free, at);
+        entry.item.take()
     }
 
     /// Links an entry into the wheel selected by the highest bit in which its tick differs from the
@@ -267,37 +267,37 @@ impl<T> Wheels<T> {
         let tick = tick_of(key);
         let wheel = ((tick ^ self.tick).ilog2() / SLOT_BITS) as usize;
         let number = (tick >> (wheel as u32 * SLOT_BITS)) as usize % SLOTS;
-        self.turning |= 1 << wheel;
+        self.occupied |= 1 << wheel;
         let wheel = &mut self.wheels[wheel];
         wheel.occupied |= 1 << number;
         let slot = &mut wheel.slots[number];
         slot.earliest = slot.earliest.min(key);
         self.earliest = self.earliest.min(key);
-        self.places[at as usize].next = std::mem::replace(&mut slot.first, at);
+        self.entries[at as usize].next = std::mem::replace(&mut slot.first, at);
     }
 
     /// Advances to the next occupied slot. Events in its earliest tick move to `soon`, and the rest
     /// cascade into finer wheels.
-    fn turn(&mut self, soon: &mut Vec<(EventKey, T)>) {
-        let number = self.turning.trailing_zeros() as usize;
+    fn advance(&mut self, soon: &mut Vec<(EventKey, T)>) {
+        let number = self.occupied.trailing_zeros() as usize;
         let wheel = &mut self.wheels[number];
         let slot = wheel.occupied.trailing_zeros() as usize;
         wheel.occupied &= wheel.occupied - 1;
         if wheel.occupied == 0 {
-            self.turning &= self.turning - 1;
+            self.occupied &= self.occupied - 1;
         }
         let QueueSlot { first, earliest } =
             std::mem::replace(&mut wheel.slots[slot], QueueSlot::EMPTY);
         self.tick = tick_of(earliest);
         self.earliest = self.earliest_in_wheels();
         let mut next = first;
-        while let Some(place) = self.places.get_mut(next as usize) {
-            let (at, key) = (next, place.key);
-            next = place.next;
+        while let Some(entry) = self.entries.get_mut(next as usize) {
+            let (at, key) = (next, entry.key);
+            next = entry.next;
             if tick_of(key) > self.tick {
                 self.put_into_slot(key, at);
-            } else if let Some(item) = place.item.take() {
-                place.next = std::mem::replace(&mut self.free, at);
+            } else if let Some(item) = entry.item.take() {
+                entry.next = std::mem::replace(&mut self.free, at);
                 soon.push((key, item));
             }
         }
@@ -305,7 +305,7 @@ impl<T> Wheels<T> {
     }
 
     fn earliest_in_wheels(&self) -> EventKey {
-        match self.wheels.get(self.turning.trailing_zeros() as usize) {
+        match self.wheels.get(self.occupied.trailing_zeros() as usize) {
             Some(wheel) => wheel.slots[wheel.occupied.trailing_zeros() as usize].earliest,
             None => EventKey::NEVER,
         }
@@ -337,7 +337,7 @@ fn is_earlier(a: EventKey, b: EventKey) -> bool {
 impl<T> Queue<T> {
     /// Returns all items, in no particular order.
     pub(super) fn items(&self) -> impl Iterator<Item = &T> {
-        let later = self.wheels.places.iter().filter_map(|place| place.item.as_ref());
+        let later = self.wheels.entries.iter().filter_map(|entry| entry.item.as_ref());
         self.soon.iter().map(|(_, item)| item).chain(later)
     }
 }
@@ -350,7 +350,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "duplicate event ID 7")]
-    fn equal_keys_are_refused() {
+    fn duplicate_keys_panic() {
         let mut queue = Queue::default();
         let key = EventKey { at: Time(1), id: EventId(7) };
         queue.push(key, ());
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_time_can_wait() {
+    fn extreme_times_are_ordered() {
         let mut queue = Queue::default();
         let times = [u64::MAX, 0, 1 << 63, 1, u64::MAX - 1];
         for (id, at) in (0..).zip(times) {
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_used_again() {
+    fn slab_entries_are_reused() {
         let mut queue = Queue::default();
         for id in 0..10_000 {
             queue.push(EventKey { at: Time(id * 700), id: EventId(id) }, id);
@@ -378,21 +378,21 @@ mod tests {
                 assert_eq!(queue.pop().map(|(_, item)| item), Some(id - 100));
             }
         }
-        let places = queue.wheels.places.len();
+        let places = queue.wheels.entries.len();
         assert!((1..=101).contains(&places), "{places}");
     }
 
     #[test]
-    fn what_is_far_off_does_not_stay_among_what_is_next() {
+    fn sorted_vector_stays_small() {
         let mut queue = Queue::default();
         for id in 0..1_000 {
             queue.push(EventKey { at: Time(id * 1_000_000), id: EventId(id) }, id);
         }
-        assert!(queue.soon.len() <= 2 * FEW, "{}", queue.soon.len());
+        assert!(queue.soon.len() <= 2 * SORTED_TARGET, "{}", queue.soon.len());
         for id in 1_000..2_000 {
             queue.push(EventKey { at: Time(id * 7), id: EventId(id) }, id);
         }
-        assert!(queue.soon.len() <= 2 * FEW, "{}", queue.soon.len());
+        assert!(queue.soon.len() <= 2 * SORTED_TARGET, "{}", queue.soon.len());
         let mut order: Vec<EventKey> =
             std::iter::from_fn(|| queue.pop()).map(|(key, _)| key).collect();
         assert!(order.is_sorted());
@@ -403,7 +403,7 @@ mod tests {
     proptest! {
         /// Many events share each tick, as when real clients pipeline commands.
         #[test]
-        fn crowds_come_out_in_order(
+        fn dense_events_pop_in_order(
             steps in prop::collection::vec((0_u64..70, 0_usize..4), 1..600)
         ) {
             let (mut queue, mut model) = (Queue::default(), BTreeSet::new());
@@ -425,7 +425,7 @@ mod tests {
 
         /// Pushes land any distance after the last popped event, and occasionally before it.
         #[test]
-        fn items_come_out_by_time_and_then_in_the_order_they_were_put_in(
+        fn items_pop_by_time_then_id(
             steps in prop::collection::vec(
                 prop::option::weighted(0.6, (0_u32..40, any::<u64>())), 1..400
             )

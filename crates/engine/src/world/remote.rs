@@ -2,7 +2,7 @@
 //!
 //! A remote node has a site in the simulated network, so it can be partitioned like any other.
 //! Traffic that reaches it is passed to the caller as a [`RemoteEvent`], and its output is injected
-//! as a [`RemoteAct`]. Both use the real wire format.
+//! as a [`RemoteAction`]. Both use the real wire format.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -13,9 +13,9 @@ use crate::network::message::{Kind, Message};
 use crate::network::ports::PortService;
 use crate::network::{Dial, NodeNo, Site};
 use crate::world::event::LinkEvent;
-use crate::world::fingerprint::OutsideTag;
+use crate::world::fingerprint::ExternalTag;
 use crate::world::machine::ProcessInput;
-use crate::world::{Program, What, World};
+use crate::world::{Program, RecordPayload, World};
 use sim_node::effect::LinkId;
 use sim_node::table::PeerIx;
 use sim_store::id::{Endpoint, NodeIx};
@@ -25,7 +25,7 @@ pub type RemoteLink = u32;
 
 /// An action by a real server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RemoteAct {
+pub enum RemoteAction {
     /// The server at the first address connects to the bus port at the second.
     Connect(SocketAddr, SocketAddr),
     /// The server accepts a connection.
@@ -60,8 +60,8 @@ pub(crate) struct RemoteServers {
     numbers: BTreeMap<LinkId, RemoteLink>,
     /// The next connection ID to allocate.
     next: RemoteLink,
-    news: VecDeque<(RemoteLink, RemoteEvent)>,
-    is_heard: bool,
+    events: VecDeque<(RemoteLink, RemoteEvent)>,
+    collects_events: bool,
 }
 
 impl RemoteServers {
@@ -69,9 +69,9 @@ impl RemoteServers {
         !self.nodes.is_empty() && self.nodes.contains(&node)
     }
 
-    fn tell(&mut self, link: RemoteLink, event: RemoteEvent) {
-        if self.is_heard {
-            self.news.push_back((link, event));
+    fn push_event(&mut self, link: RemoteLink, event: RemoteEvent) {
+        if self.collects_events {
+            self.events.push_back((link, event));
         }
     }
 }
@@ -100,14 +100,14 @@ impl<P: Program> World<P> {
         self.remote.names.get(&node).copied()
     }
 
-    /// Starts queueing events for real servers, to be read with [`World::remote_news`].
-    pub fn hear_for_remote(&mut self) {
-        self.remote.is_heard = true;
+    /// Starts queueing events for real servers, to be read with [`World::take_remote_event`].
+    pub fn collect_remote_events(&mut self) {
+        self.remote.collects_events = true;
     }
 
     /// Removes and returns the next event for a real server.
-    pub fn remote_news(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
-        self.remote.news.pop_front()
+    pub fn take_remote_event(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
+        self.remote.events.pop_front()
     }
 
     /// Returns the ID that the next remote connection will get.
@@ -117,25 +117,25 @@ impl<P: Program> World<P> {
     }
 
     /// Applies an action by a real server. Actions on closed connections are ignored.
-    pub fn remote_act(&mut self, link: RemoteLink, act: RemoteAct) {
-        self.begin_outside(OutsideTag::Remote, link);
-        if let RemoteAct::Connect(from, to) = act {
+    pub fn remote_act(&mut self, link: RemoteLink, act: RemoteAction) {
+        self.begin_external(ExternalTag::Remote, link);
+        if let RemoteAction::Connect(from, to) = act {
             return self.remote_connects(from, to);
         }
         let Some(&end) = self.remote.open.get(&link) else { return };
-        let its = *self.network.connection(end).end(end);
-        let Some(node) = its.site().and_then(Site::node) else { return };
-        if matches!(its.state, EndState::Closed | EndState::Vanished) {
+        let socket = *self.network.connection(end).end(end);
+        let Some(node) = socket.site().and_then(Site::node) else { return };
+        if matches!(socket.state, EndState::Closed | EndState::Vanished) {
             return self.end_remote(end);
         }
         match act {
-            RemoteAct::Connect(..) => {}
-            RemoteAct::Accept => self.remote_accepts(node, end),
-            RemoteAct::Say(bytes) => self.remote_says(node, end, &bytes),
-            RemoteAct::Close => {
+            RemoteAction::Connect(..) => {}
+            RemoteAction::Accept => self.remote_accepts(node, end),
+            RemoteAction::Say(bytes) => self.remote_sends(node, end, &bytes),
+            RemoteAction::Close => {
                 let opener = end.other();
-                if its.state == EndState::Absent {
-                    let at = self.network.answer_arrives(self.now, opener);
+                if socket.state == EndState::Absent {
+                    let at = self.network.syn_reply_arrival(self.now, opener);
                     self.schedule_at(opener, at, LinkEvent::Refused);
                 } else {
                     self.close(end);
@@ -146,8 +146,8 @@ impl<P: Program> World<P> {
     }
 
     fn remote_connects(&mut self, from: SocketAddr, to: SocketAddr) {
-        let is_there = |node: &&NodeNo| self.address(**node) == from;
-        let Some(node) = self.remote.nodes.iter().find(is_there).copied() else { return };
+        let has_address = |node: &&NodeNo| self.address(**node) == from;
+        let Some(node) = self.remote.nodes.iter().find(has_address).copied() else { return };
         let link = self.out.new_link();
         // The peer index is a placeholder, because a real server has no simulated node table.
         let (kind, from) = (Kind::Bus(PeerIx(0)), Site::Node(node));
@@ -169,13 +169,13 @@ impl<P: Program> World<P> {
     pub(super) fn dial_remote(&mut self, opener: LinkId) {
         let connection = self.network.connection(opener);
         if connection.kind == Kind::Replication {
-            let at = self.network.answer_arrives(self.now, opener);
+            let at = self.network.syn_reply_arrival(self.now, opener);
             return self.schedule_for(self.cause, opener, at, LinkEvent::Refused);
         }
         let dialled = self.network.link_end(opener);
         let number = self.number_remote(opener.other());
         let address = SocketAddr::new(dialled.remote_ip, dialled.remote_port);
-        self.remote.tell(number, RemoteEvent::Dialled(address));
+        self.remote.push_event(number, RemoteEvent::Dialled(address));
     }
 
     fn remote_accepts(&mut self, node: NodeNo, end: LinkId) {
@@ -184,11 +184,11 @@ impl<P: Program> World<P> {
             return self.end_remote(end);
         }
         self.network.accept(opener, Site::Node(node));
-        let at = self.network.answer_arrives(self.now, opener);
+        let at = self.network.syn_reply_arrival(self.now, opener);
         self.schedule_at(opener, at, LinkEvent::SynAck);
     }
 
-    fn remote_says(&mut self, node: NodeNo, end: LinkId, bytes: &[u8]) {
+    fn remote_sends(&mut self, node: NodeNo, end: LinkId, bytes: &[u8]) {
         if !matches!(self.network.connection(end).kind, Kind::Bus(_)) {
             let mut replies = Replies::default();
             replies.push(bytes);
@@ -199,7 +199,7 @@ impl<P: Program> World<P> {
         }
         // Like Redis, ignore packets that cannot be decoded.
         let Ok(packet) = bus::decode(bytes, &mut self.ids) else { return };
-        if bus::takes_extensions(bytes) {
+        if bus::supports_extensions(bytes) {
             self.remote.extended.insert(node);
         }
         self.remote.names.insert(node, packet.sender);
@@ -209,11 +209,11 @@ impl<P: Program> World<P> {
     /// Handles an input for a machine with no simulated process, forwarding it if the node is
     /// remote.
     #[cold]
-    pub(super) fn reach_remote(&mut self, node: NodeNo, arrived: ProcessInput) {
+    pub(super) fn forward_to_remote(&mut self, node: NodeNo, input: ProcessInput) {
         if !self.remote.has(node) {
             return;
         }
-        match arrived {
+        match input {
             ProcessInput::Connected(link) => self.send_held(link),
             ProcessInput::Lost(link, _)
             | ProcessInput::Message(link, Message::Close | Message::Reset) => {
@@ -225,33 +225,33 @@ impl<P: Program> World<P> {
                 self.stats.delivered += 1;
                 if self.observers.wants.packets {
                     let from = self.network.connection(link).end(link.other()).site();
-                    self.record(What::Delivered { link, from, to: node, packet: &packet });
+                    self.record(RecordPayload::Delivered { link, from, to: node, packet: &packet });
                 }
                 let bytes = match self.remote.extended.contains(&node) {
                     true => bus::encode_extended(&packet, &self.ids),
                     false => bus::encode(&packet, &self.ids),
                 };
                 self.out.packets.give(packet);
-                self.tell_remote(link, RemoteEvent::Said(bytes));
+                self.notify_remote(link, RemoteEvent::Said(bytes));
             }
             ProcessInput::Message(link, Message::Request(command)) => {
                 let mut bytes = Vec::new();
                 write_command(&command, &mut bytes);
-                self.tell_remote(link, RemoteEvent::Said(bytes));
+                self.notify_remote(link, RemoteEvent::Said(bytes));
             }
             _ => {}
         }
     }
 
-    fn tell_remote(&mut self, end: LinkId, event: RemoteEvent) {
+    fn notify_remote(&mut self, end: LinkId, event: RemoteEvent) {
         if let Some(&number) = self.remote.numbers.get(&end) {
-            self.remote.tell(number, event);
+            self.remote.push_event(number, event);
         }
     }
 
     /// Notifies a real server that a connection has closed. Does nothing for other connections.
     pub(super) fn end_remote(&mut self, end: LinkId) {
-        self.tell_remote(end, RemoteEvent::Closed);
+        self.notify_remote(end, RemoteEvent::Closed);
         self.forget_remote(end);
     }
 

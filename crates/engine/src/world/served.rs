@@ -3,29 +3,29 @@
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
-use crate::world::{Fault, View, What};
+use crate::world::{Fault, View, RecordPayload};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
 use sim_store::slot::{SLOTS, SlotSet};
 use sim_store::time::Time;
 
 /// The masters that have paused writes for a manual failover, with the start time of each pause.
-pub type Holding = BTreeMap<NodeNo, Time>;
+pub type PausedMasters = BTreeMap<NodeNo, Time>;
 
 /// Returns the slots that are being served, ignoring manual failover pauses.
 pub fn served_by(view: &View) -> SlotSet {
-    served(view, &Holding::new(), Time::ZERO)
+    served(view, &PausedMasters::new(), Time::ZERO)
 }
 
 /// Returns the slots whose master is responsive, has cluster state OK and is not paused for a
 /// failover.
-pub fn served(view: &View, holding: &Holding, now: Time) -> SlotSet {
+pub fn served(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
     let mut served = SlotSet::default();
-    for (node, its) in view.nodes() {
-        let pause = its.timing().failover_pause().span();
-        let holds = holding.get(&node).is_some_and(|&since| now < since + pause);
-        if its.answers() && its.state_ok() && !holds && its.role() == NodeRole::Master {
-            let own = its.slots().runs().iter().filter(|run| Some(run.owner) == its.name());
+    for (node, node_view) in view.nodes() {
+        let pause = node_view.timing().failover_pause().span();
+        let is_paused = paused.get(&node).is_some_and(|&since| now < since + pause);
+        if node_view.is_responsive() && node_view.state_ok() && !is_paused && node_view.role() == NodeRole::Master {
+            let own = node_view.slots().runs().iter().filter(|run| Some(run.owner) == node_view.name());
             own.for_each(|run| served.insert_run(run.first, run.last));
         }
     }
@@ -41,11 +41,11 @@ impl View {
 }
 
 /// Returns true if a record can change the set of served slots.
-pub fn may_change(what: &What<'_>) -> bool {
+pub fn may_change(what: &RecordPayload<'_>) -> bool {
     match what {
-        What::Fault(fault) => matches!(fault, Fault::Pause(_) | Fault::Resume(_)),
-        What::Started { .. } | What::Crashed { .. } | What::Ended { .. } => true,
-        What::Notice { notice, .. } => matches!(
+        RecordPayload::Fault(fault) => matches!(fault, Fault::Pause(_) | Fault::Resume(_)),
+        RecordPayload::Started { .. } | RecordPayload::Crashed { .. } | RecordPayload::Ended { .. } => true,
+        RecordPayload::Notice { notice, .. } => matches!(
             notice,
             Notice::State { .. }
                 | Notice::Slots { .. }

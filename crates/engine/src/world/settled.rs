@@ -7,7 +7,7 @@ use crate::network::message::Kind;
 use crate::network::{Dial, NodeNo, Site};
 use crate::world::fingerprint::EventTag;
 use crate::world::formation::{Formation, FormedMaster};
-use crate::world::{Program, What, World};
+use crate::world::{Program, RecordPayload, World};
 use sim_node::effect::{Ctx, Effect, Input, LinkId};
 use sim_node::table::PeerIx;
 use sim_store::time::Span;
@@ -21,7 +21,7 @@ impl<P: Program> World<P> {
         for &node in members.iter().filter(|node| present(node)) {
             self.fingerprint.absorb_event(EventTag::FormedStart, node.0);
             if self.machines[node.index()].running.is_none() {
-                self.start_at_once(node);
+                self.start_instantly(node);
             }
         }
         let serves = |node: &NodeNo| {
@@ -30,7 +30,7 @@ impl<P: Program> World<P> {
         if !members.iter().filter(|node| present(node)).all(serves) {
             return;
         }
-        self.network.expect_connections(members.len() * members.len());
+        self.network.reserve_connections(members.len() * members.len());
         for &node in members.iter().filter(|node| present(node)) {
             self.settle(node, formation, &members);
         }
@@ -41,27 +41,27 @@ impl<P: Program> World<P> {
     }
 
     /// Starts a process and runs its boot steps in zero virtual time.
-    fn start_at_once(&mut self, node: NodeNo) {
+    fn start_instantly(&mut self, node: NodeNo) {
         self.boot(node);
-        while self.takes_out(|effect| matches!(effect, Effect::BootStepIn(_))) {
-            self.let_act(node, |program, ctx| program.handle(Input::BootStep, ctx));
+        while self.remove_effects(|effect| matches!(effect, Effect::BootStepIn(_))) {
+            self.with_program(node, |program, ctx| program.handle(Input::BootStep, ctx));
         }
-        let listens = self.takes_out(|effect| matches!(effect, Effect::Listen));
-        self.carry_out(node);
+        let listens = self.remove_effects(|effect| matches!(effect, Effect::Listen));
+        self.execute_effects(node);
         if listens {
             self.open_ports(node);
             let Some(running) = &mut self.machines[node.index()].running else { return };
             // Give the cron a random phase, as if the process had been running for a while.
-            let next = running.loop_draws.span(Span::ZERO, running.program.tick_period());
+            let next = running.loop_rng.span(Span::ZERO, running.program.tick_period());
             let incarnation = running.incarnation;
             self.next_tick(node, incarnation, next);
         }
     }
 
     /// Removes the matching effects from the outbox and returns true if there were any.
-    fn takes_out(&mut self, such: impl Fn(&Effect) -> bool) -> bool {
+    fn remove_effects(&mut self, matches: impl Fn(&Effect) -> bool) -> bool {
         let before = self.out.effects.len();
-        self.out.effects.retain(|effect| !such(effect));
+        self.out.effects.retain(|effect| !matches(effect));
         self.out.effects.len() < before
     }
 
@@ -73,17 +73,17 @@ impl<P: Program> World<P> {
             let has_link = peer != node && formation.is_present(peer);
             links.push(has_link.then(|| self.open_connection(node, peer, kind)));
         }
-        self.tell(node, |program, ctx| program.settle(&links, ctx));
+        self.call_and_execute(node, |program, ctx| program.settle(&links, ctx));
     }
 
     /// Connects a replica to its master in the synchronised state.
     fn attach(&mut self, replica: NodeNo, master: NodeNo) {
         let link = self.open_connection(replica, master, Kind::Replication);
         let end = self.network.link_end(link.other());
-        let its = self.machines[replica.index()].setup.config.clone();
-        let sent = self.tell(master, |program, ctx| program.settle_replica(&end, &its, ctx));
+        let replica_config = self.machines[replica.index()].setup.config.clone();
+        let sent = self.call_and_execute(master, |program, ctx| program.settle_replica(&end, &replica_config, ctx));
         if let Some(sent) = sent.flatten() {
-            self.tell(replica, |program, ctx| program.settle_upstream(link, &sent, ctx));
+            self.call_and_execute(replica, |program, ctx| program.settle_upstream(link, &sent, ctx));
         }
     }
 
@@ -102,19 +102,19 @@ impl<P: Program> World<P> {
         self.network.accept(link, Site::Node(to));
         self.network.establish(link);
         if self.observers.wants.links && matches!(kind, Kind::Bus(_)) {
-            self.record(What::LinkUp { link, from, to: Some(Site::Node(to)) });
+            self.record(RecordPayload::LinkUp { link, from, to: Some(Site::Node(to)) });
         }
         link
     }
 
     /// Calls a function on a node's program and executes the resulting effects.
-    fn tell<T>(&mut self, node: NodeNo, what: impl FnOnce(&mut P, &mut Ctx<'_>) -> T) -> Option<T> {
-        let answer = self.let_act(node, what);
-        self.carry_out(node);
+    fn call_and_execute<T>(&mut self, node: NodeNo, action: impl FnOnce(&mut P, &mut Ctx<'_>) -> T) -> Option<T> {
+        let answer = self.with_program(node, action);
+        self.execute_effects(node);
         answer
     }
 
-    fn let_act<T>(
+    fn with_program<T>(
         &mut self,
         node: NodeNo,
         act: impl FnOnce(&mut P, &mut Ctx<'_>) -> T,

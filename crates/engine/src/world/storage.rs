@@ -1,7 +1,7 @@
 //! Disk faults and snapshots.
 
 use crate::network::NodeNo;
-use crate::world::disk::{Takes, VirtualDisk};
+use crate::world::disk::{DurationModel, VirtualDisk};
 use crate::world::machine::Busy;
 use crate::world::observe::Fault;
 use crate::world::{FaultError, Program, World};
@@ -14,9 +14,9 @@ use sim_store::time::Span;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SlowDisk {
     /// The duration of each `fsync`.
-    takes: Span,
+    sync_latency: Span,
     /// Whether any process has blocked on the slow disk.
-    was_waited_for: bool,
+    has_blocked: bool,
 }
 
 /// A point-in-time copy of a node's disk.
@@ -41,45 +41,45 @@ impl<P: Program> World<P> {
     /// Returns an error if the node does not exist.
     pub fn slow_disk(&mut self, node: NodeNo, takes: Span) -> Result<(), FaultError> {
         self.check_node(node)?;
-        self.interfere(&Fault::SlowDisk(node, takes));
+        self.begin_fault(&Fault::SlowDisk(node, takes));
         match takes {
             Span::ZERO => self.slow_disks.remove(&node),
-            takes => self.slow_disks.insert(node, SlowDisk { takes, was_waited_for: false }),
+            takes => self.slow_disks.insert(node, SlowDisk { sync_latency: takes, has_blocked: false }),
         };
         Ok(())
     }
 
     /// Returns the distribution of `fsync` durations on a node.
     #[must_use]
-    pub fn sync_takes(&self, node: NodeNo) -> Takes {
+    pub fn sync_latency(&self, node: NodeNo) -> DurationModel {
         let slow = self.slow_disks.get(&node);
-        slow.map_or(self.disk_config.sync_takes, |disk| Takes::Exactly(disk.takes))
+        slow.map_or(self.disk_config.sync_takes, |disk| DurationModel::Exactly(disk.sync_latency))
     }
 
     /// Returns whether a process has blocked on a node's slow disk, or `None` if the disk is not
     /// slow.
     #[must_use]
-    pub fn was_waited_for(&self, node: NodeNo) -> Option<bool> {
-        self.slow_disks.get(&node).map(|disk| disk.was_waited_for)
+    pub fn slow_disk_has_blocked(&self, node: NodeNo) -> Option<bool> {
+        self.slow_disks.get(&node).map(|disk| disk.has_blocked)
     }
 
     /// Returns the busy state and duration for an `fsync` that starts now.
     pub(super) fn begin_sync(&mut self, node: NodeNo) -> (Busy, Span) {
         match self.slow_disks.get_mut(&node) {
             Some(disk) => {
-                disk.was_waited_for = true;
-                (Busy::Sleeping, disk.takes)
+                disk.has_blocked = true;
+                (Busy::Sleeping, disk.sync_latency)
             }
-            None => (Busy::Working, self.disk_config.sync_takes.draw(self.disk_draws(node))),
+            None => (Busy::Working, self.disk_config.sync_takes.sample(self.disk_rng(node))),
         }
     }
 
     /// Returns the busy state and duration for a write of nodes.conf that starts now.
     pub(super) fn begin_write(&self, node: NodeNo) -> (Busy, Span) {
-        (Busy::Working, self.disk_config.write_takes.draw(self.disk_draws(node)))
+        (Busy::Working, self.disk_config.write_takes.sample(self.disk_rng(node)))
     }
 
-    fn disk_draws(&self, node: NodeNo) -> SmallStream {
+    fn disk_rng(&self, node: NodeNo) -> SmallStream {
         self.seed.small_stream(Purpose::Disk, u64::from(node.0), self.now.0)
     }
 
@@ -96,7 +96,7 @@ impl<P: Program> World<P> {
         }
         // The node ID is only stored in nodes.conf, so it is lost too.
         machine.setup.id = None;
-        self.interfere(&Fault::LoseConfig(node));
+        self.begin_fault(&Fault::LoseConfig(node));
         Ok(())
     }
 
@@ -115,7 +115,7 @@ impl<P: Program> World<P> {
         if !disk.tear_config() {
             return Err(FaultError::NoConfig);
         }
-        self.interfere(&Fault::TearConfig(node));
+        self.begin_fault(&Fault::TearConfig(node));
         Ok(())
     }
 
@@ -125,7 +125,7 @@ impl<P: Program> World<P> {
     /// Returns an error if the node does not exist.
     pub fn snapshot(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
-        self.interfere(&Fault::Snapshot(node));
+        self.begin_fault(&Fault::Snapshot(node));
         let machine = &self.machines[node.index()];
         let mut disk = machine.disk.clone();
         if let Some(running) = &machine.running {
@@ -150,12 +150,12 @@ impl<P: Program> World<P> {
         if machine.running.is_some() {
             return Err(FaultError::ReadsNothing);
         }
-        if machine.disk.holds_the_same(disk) {
+        if machine.disk.has_same_contents(disk) {
             return Err(FaultError::NothingChanged);
         }
         machine.disk = disk.clone();
         machine.setup.id = *id;
-        self.interfere(&Fault::Restore(node));
+        self.begin_fault(&Fault::Restore(node));
         self.review_bulk_change();
         Ok(())
     }
@@ -174,7 +174,7 @@ impl<P: Program> World<P> {
             return Err(FaultError::NoFiles);
         }
         machine.setup.id = None;
-        self.interfere(&Fault::LoseDisk(node));
+        self.begin_fault(&Fault::LoseDisk(node));
         self.review_bulk_change();
         Ok(())
     }

@@ -40,7 +40,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use smallvec::SmallVec;
 
 use crate::network::NodeNo;
-use crate::world::observe::{Fault, Observer, Record, Wants, What};
+use crate::world::observe::{Fault, Observer, Record, Wants, RecordPayload};
 use sim_node::config::Mode;
 use sim_node::effect::notice::{NodeRole, Notice, Settings};
 use sim_node::wire::packet::Epoch;
@@ -60,14 +60,14 @@ pub struct View {
 /// One node's view of the cluster. Peers are identified by node ID.
 #[derive(Debug, Clone, Default)]
 pub struct NodeView {
-    runs: bool,
-    mute: bool,
+    is_running: bool,
+    unresponsive: bool,
     name: Option<NodeIx>,
     state_ok: bool,
     suspected: BTreeSet<NodeIx>,
     failed: BTreeSet<NodeIx>,
     known: BTreeSet<NodeIx>,
-    strangers: BTreeSet<NodeIx>,
+    handshakes: BTreeSet<NodeIx>,
     reports: BTreeSet<(NodeIx, NodeIx)>,
     roles: BTreeMap<NodeIx, NodeRole>,
     config_epochs: BTreeMap<NodeIx, Epoch>,
@@ -78,7 +78,7 @@ pub struct NodeView {
 }
 
 /// The view returned for a node that has produced no records.
-static UNHEARD: NodeView = NodeView::new(None);
+static UNKNOWN_NODE: NodeView = NodeView::new(None);
 
 impl View {
     /// The subscription needed for everything except roles, slots, epochs and failure reports.
@@ -97,24 +97,24 @@ impl View {
     pub const FULL: Wants = Wants { beliefs: true, ..View::BRIEF };
 
     /// Updates the view from a record.
-    pub fn absorb(&mut self, what: &What<'_>) {
+    pub fn absorb(&mut self, what: &RecordPayload<'_>) {
         match *what {
-            What::Started { node, mode, .. } => {
-                let its = self.node_mut(node);
-                *its = NodeView { runs: mode == Mode::Cluster, ..NodeView::new(its.name) };
+            RecordPayload::Started { node, mode, .. } => {
+                let view = self.node_mut(node);
+                *view = NodeView { is_running: mode == Mode::Cluster, ..NodeView::new(view.name) };
             }
-            What::Crashed { node } | What::Fault(&Fault::Pause(node)) => {
-                self.node_mut(node).mute = true;
+            RecordPayload::Crashed { node } | RecordPayload::Fault(&Fault::Pause(node)) => {
+                self.node_mut(node).unresponsive = true;
             }
-            What::Fault(&Fault::Resume(node)) => self.node_mut(node).mute = false,
-            What::Ended { node, .. } => self.node_mut(node).runs = false,
-            What::Notice { node, notice } => {
+            RecordPayload::Fault(&Fault::Resume(node)) => self.node_mut(node).unresponsive = false,
+            RecordPayload::Ended { node, .. } => self.node_mut(node).is_running = false,
+            RecordPayload::Notice { node, notice } => {
                 if let Notice::Myself(name) = notice {
                     let at = name.0 as usize;
                     self.names.resize(self.names.len().max(at + 1), None);
                     self.names[at] = Some(node);
                 }
-                self.node_mut(node).hear(notice);
+                self.node_mut(node).apply_notice(notice);
             }
             _ => {}
         }
@@ -130,18 +130,18 @@ impl View {
     /// Returns one node's view of the cluster.
     #[must_use]
     pub fn node(&self, node: NodeNo) -> &NodeView {
-        self.nodes.get(node.index()).unwrap_or(&UNHEARD)
+        self.nodes.get(node.index()).unwrap_or(&UNKNOWN_NODE)
     }
 
     /// Returns each node's view, up to the highest node number seen in the records.
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = (NodeNo, &NodeView)> {
-        self.nodes.iter().enumerate().map(|(node, its)| (NodeNo(node as u32), its))
+        self.nodes.iter().enumerate().map(|(node, view)| (NodeNo(node as u32), view))
     }
 
     /// Returns true if a node is running and considers itself a master.
     #[must_use]
     pub fn is_master(&self, node: NodeNo) -> bool {
-        self.node(node).runs() && self.node(node).role() == NodeRole::Master
+        self.node(node).is_running() && self.node(node).role() == NodeRole::Master
     }
 
     /// Returns true if any node flags this node as PFAIL.
@@ -155,7 +155,7 @@ impl View {
     #[must_use]
     pub fn has_failed(&self, node: NodeNo) -> bool {
         let name = self.node(node).name;
-        name.is_some_and(|name| self.nodes.iter().any(|other| other.holds_failed(name)))
+        name.is_some_and(|name| self.nodes.iter().any(|other| other.marks_failed(name)))
     }
 
     /// Returns the node that currently has the given node ID.
@@ -168,10 +168,10 @@ impl View {
     /// Returns true if a node knows every responsive node and has no handshake in progress.
     #[must_use]
     pub fn knows_all(&self, node: NodeNo) -> bool {
-        let its = self.node(node);
-        let is_known = |name| its.name == Some(name) || its.knows(name);
-        let mut others = self.nodes.iter().filter(|other| other.answers());
-        its.strangers.is_empty() && others.all(|other| other.name.is_some_and(is_known))
+        let view = self.node(node);
+        let is_known = |name| view.name == Some(name) || view.knows(name);
+        let mut others = self.nodes.iter().filter(|other| other.is_responsive());
+        view.handshakes.is_empty() && others.all(|other| other.name.is_some_and(is_known))
     }
 }
 
@@ -188,14 +188,14 @@ impl Observer for View {
 impl NodeView {
     const fn new(name: Option<NodeIx>) -> NodeView {
         NodeView {
-            runs: false,
-            mute: false,
+            is_running: false,
+            unresponsive: false,
             name,
             state_ok: false,
             suspected: BTreeSet::new(),
             failed: BTreeSet::new(),
             known: BTreeSet::new(),
-            strangers: BTreeSet::new(),
+            handshakes: BTreeSet::new(),
             reports: BTreeSet::new(),
             roles: BTreeMap::new(),
             config_epochs: BTreeMap::new(),
@@ -206,7 +206,7 @@ impl NodeView {
         }
     }
 
-    fn hear(&mut self, notice: Notice) {
+    fn apply_notice(&mut self, notice: Notice) {
         match notice {
             Notice::Pfail { about, .. } => {
                 self.suspected.insert(about);
@@ -224,13 +224,13 @@ impl NodeView {
             Notice::State { ok, .. } => self.state_ok = ok,
             Notice::Myself(name) => {
                 // The node may have started before this view began receiving records.
-                self.runs = true;
+                self.is_running = true;
                 if let Some(old) = self.name.replace(name).filter(|&old| old != name) {
                     self.forget(old);
                 }
             }
             Notice::Stranger(about) => {
-                self.strangers.insert(about);
+                self.handshakes.insert(about);
             }
             Notice::Known(about) => {
                 self.known.insert(about);
@@ -277,7 +277,7 @@ impl NodeView {
     }
 
     fn forget(&mut self, node: NodeIx) {
-        for set in [&mut self.suspected, &mut self.failed, &mut self.known, &mut self.strangers] {
+        for set in [&mut self.suspected, &mut self.failed, &mut self.known, &mut self.handshakes] {
             set.remove(&node);
         }
         self.reports.retain(|&(about, _)| about != node);
@@ -287,14 +287,14 @@ impl NodeView {
 
     /// Returns true if the node is running in cluster mode.
     #[must_use]
-    pub fn runs(&self) -> bool {
-        self.runs
+    pub fn is_running(&self) -> bool {
+        self.is_running
     }
 
     /// Returns true if the node is running and is neither paused nor crashing.
     #[must_use]
-    pub fn answers(&self) -> bool {
-        self.runs && !self.mute
+    pub fn is_responsive(&self) -> bool {
+        self.is_running && !self.unresponsive
     }
 
     /// Returns the node's own ID, once it has one. The ID is retained while the node is down.
@@ -317,7 +317,7 @@ impl NodeView {
 
     /// Returns true if this node marks the peer as FAIL.
     #[must_use]
-    pub fn holds_failed(&self, node: NodeIx) -> bool {
+    pub fn marks_failed(&self, node: NodeIx) -> bool {
         self.failed.contains(&node)
     }
 

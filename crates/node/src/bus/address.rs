@@ -68,8 +68,8 @@ impl Bus {
         if ctx.config.announce_ip.is_some() {
             return;
         }
-        let mine = self.my_endpoint(ctx.ids).ip;
-        if mine == Some(end.local_ip) || (kind != MessageType::Meet && mine.is_some()) {
+        let my_ip = self.my_endpoint(ctx.ids).ip;
+        if my_ip == Some(end.local_ip) || (kind != MessageType::Meet && my_ip.is_some()) {
             return;
         }
         self.set_my_ip(ctx.ids, Some(end.local_ip));
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_follow_a_change_of_the_configuration_at_once_1_2_2() {
+    fn headers_reflect_config_changes_immediately_1_2_2() {
         let mut lab = Lab::formed(2, 0, 3_000);
         lab.node(0).config.announce_port = 9_000;
         let ping = lab.message(0, MessageType::Ping);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ping_tells_me_my_address_only_if_i_have_none_5_3_1() {
+    fn ping_sets_own_ip_only_if_unknown_5_3_1() {
         let mut lab = Lab::alone(1);
         let end = LinkEnd {
             id: crate::effect::LinkId(1),
@@ -154,14 +154,14 @@ mod tests {
         let elsewhere = LinkEnd { local_ip: ip(8), ..end };
         lab.on_bus(0, |bus, ctx| bus.learn_my_address(ctx, &elsewhere, MessageType::Ping));
         assert!(lab.line(0, 0).contains(" 10.0.0.4:"));
-        lab.forget_records();
+        lab.clear_records();
         lab.on_bus(0, |bus, ctx| bus.learn_my_address(ctx, &elsewhere, MessageType::Meet));
         assert!(lab.line(0, 0).contains(" 10.0.0.9:"), "MEET should always update the address");
         assert_eq!(lab.saves, [(0, false)]);
     }
 
     #[test]
-    fn who_announces_an_address_does_not_learn_it_5_3_1() {
+    fn announced_ip_disables_detection_5_3_1() {
         let mut lab = Lab::alone(2);
         lab.node(1).config.announce_ip = Some(ip(9));
         lab.run(100);
@@ -175,31 +175,31 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_moved_is_found_at_its_new_address_5_4() {
+    fn ping_updates_peer_address_5_4() {
         let mut lab = Lab::formed(2, 0, 3_000);
         lab.run(300);
-        lab.forget_records();
+        lab.clear_records();
         let peer = lab.peer(0, 1);
         let link = lab.node(0).bus.table.link(peer);
         let mut ping = lab.message(1, MessageType::Ping);
         ping.endpoint = lab.ids.intern_endpoint(Endpoint { port: 9_000, ..endpoint(1) });
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         assert!(link.is_some() && lab.node(0).bus.table.link(peer).is_none());
         assert!(lab.logged(0, &format!("Address updated for node {}, now 10.0.0.2:9000", id(1))));
         assert_eq!(lab.saves, [(0, false)]);
     }
 
     #[test]
-    fn neither_meet_nor_pong_nor_my_own_link_moves_a_peer_5_4_5_6_2() {
+    fn only_inbound_ping_updates_peer_address_5_4_5_6_2() {
         let mut lab = Lab::formed(2, 0, 3_000);
         lab.run(300);
         let mut packet = lab.message(1, MessageType::Meet);
         packet.endpoint = lab.ids.intern_endpoint(Endpoint { port: 9_000, ..endpoint(1) });
-        lab.hear(0, 1, &packet);
+        lab.deliver(0, 1, &packet);
         packet.kind = MessageType::Pong;
-        lab.hear(0, 1, &packet);
+        lab.deliver(0, 1, &packet);
         packet.kind = MessageType::Ping;
-        lab.hear_on_own_link(0, 1, &packet);
+        lab.deliver_as_reply(0, 1, &packet);
         assert!(lab.line(0, 1).contains(" 10.0.0.2:7000@17000 "));
     }
 
@@ -209,7 +209,7 @@ mod tests {
         lab.run(300);
         let mut ping = lab.message(0, MessageType::Ping);
         ping.endpoint = lab.ids.intern_endpoint(Endpoint { port: 9_000, ..endpoint(0) });
-        lab.hear(1, 0, &ping);
+        lab.deliver(1, 0, &ping);
         assert_eq!(lab.node(1).replication.master.map(|master| master.port), Some(9_000));
     }
 }

@@ -63,7 +63,7 @@ mod tests {
     #[test]
     fn an_fsync_alone_writes_nothing_0_4() {
         let mut lab = Lab::alone(1);
-        lab.forget_records();
+        lab.clear_records();
         lab.act(0, |node, _| node.bus.todo.add(Todo::FSYNC));
         assert!(lab.saves.is_empty());
         assert_eq!(lab.node(0).bus.todo, Todo::NOTHING);
@@ -72,9 +72,9 @@ mod tests {
     }
 
     #[test]
-    fn a_save_by_hand_takes_the_save_off_the_list_0_4() {
+    fn explicit_save_clears_pending_save_0_4() {
         let mut lab = Lab::alone(1);
-        lab.forget_records();
+        lab.clear_records();
         lab.act(0, |node, ctx| {
             node.bus.todo.add(Todo::SAVE | Todo::FSYNC);
             node.bus.save_config(ctx, false);
@@ -84,14 +84,14 @@ mod tests {
     }
 
     #[test]
-    fn what_a_pass_adds_is_done_at_once_only_if_messages_wake_the_loop_0_4() {
+    fn newly_deferred_work_waits_for_next_wakeup_0_4() {
         for linked in [true, false] {
             let mut lab = Lab::formed(3, 1, 15_000);
             lab.run(4_000);
             let master = lab.peer(3, 0);
             let peers = [0, 1, 2].map(|other| lab.peer(3, other));
             let now = lab.now.millis();
-            lab.forget_records();
+            lab.clear_records();
             lab.act(3, |node, ctx| {
                 node.bus.table.set_flags(master, Flags::FAIL);
                 node.bus.election.time = now;

@@ -28,7 +28,7 @@ struct Rebound {
     /// master is unknown, unassigned slots are counted, as in Redis.
     from_my_shard: u16,
     /// The slots that this node lost.
-    mine: SlotSet,
+    lost: SlotSet,
 
     /// True if this node kept a slot that it recently imported from the claimer.
     defended: bool,
@@ -41,14 +41,14 @@ impl Bus {
     /// Returns true if the claimed slots differ from those recorded for the sender or its master
     /// (§5.6.5). Equal sets are merged into one `Arc`, so the next check is a pointer comparison.
     fn claim_differs(&mut self, sender: PeerIx, claimed: &Arc<SlotSet>) -> bool {
-        let Some(master) = self.slot_speaker(sender) else { return false };
-        let mine = &mut self.table.peer_mut(master).slots;
-        if Arc::ptr_eq(mine, claimed) {
+        let Some(master) = self.master_of(sender) else { return false };
+        let recorded = &mut self.table.peer_mut(master).slots;
+        if Arc::ptr_eq(recorded, claimed) {
             return false;
         }
-        let equal = **mine == **claimed;
+        let equal = **recorded == **claimed;
         if equal {
-            *mine = Arc::clone(claimed);
+            *recorded = Arc::clone(claimed);
         }
         !equal
     }
@@ -65,9 +65,9 @@ impl Bus {
 
     /// Returns a failed master that owns one of the claimed slots at the same config epoch as the
     /// sender (`dead-owners-are-told-of`).
-    fn dead_rival(&self, sender: PeerIx, packet: &Packet, slots: &SlotSet) -> Option<PeerIx> {
-        let tells = self.rules.version.has(Rule::DeadOwnersAreToldOf);
-        if !tells || !self.table.flags(sender).is_master() {
+    fn failed_owner_at_same_epoch(&self, sender: PeerIx, packet: &Packet, slots: &SlotSet) -> Option<PeerIx> {
+        let enabled = self.rules.version.has(Rule::DeadOwnersAreToldOf);
+        if !enabled || !self.table.flags(sender).is_master() {
             return None;
         }
         let mut owners = slots.runs().flat_map(|run| self.slots.parts(run)).filter_map(|it| it.1);
@@ -100,17 +100,17 @@ impl Bus {
     /// Assigns each claimed slot to the claimer, unless the current owner has an equal or higher
     /// config epoch (§5.8.3).
     fn rebind(&mut self, claimer: PeerIx, epoch: Epoch, claimed: &SlotSet) -> Rebound {
-        let my_shard = self.slot_speaker(self.myself);
+        let my_shard = self.master_of(self.myself);
         let epochs_count = !self.rules.defects.has(Defect::ClaimsIgnoreEpochs);
         let keeps = |owner| epochs_count && self.table.peer(owner).config_epoch >= epoch;
         let mut rebound = Rebound::default();
         let mut taken = SlotSet::default();
         let wanted = claimed.without(&self.table.peer(claimer).slots);
         let imports_stay = !self.rules.version.has(Rule::ImportsFollowFailovers);
-        let tells = LOGS_MOVED_SLOTS.is_in(self.rules.version.release());
+        let logs_moves = LOGS_MOVED_SLOTS.is_in(self.rules.version.release());
         for ((first, last), owner) in wanted.runs().flat_map(|run| self.slots.parts(run)) {
             let is_kept = owner.is_some_and(keeps);
-            if let Some(owner) = owner.filter(|_| tells && !is_kept)
+            if let Some(owner) = owner.filter(|_| logs_moves && !is_kept)
                 && !self.same_shard(owner, claimer)
                 && !self.unclaimed.contains(&first)
             {
@@ -119,15 +119,15 @@ impl Bus {
             if is_kept && self.unclaimed.is_empty() {
                 continue;
             }
-            let mine = owner == Some(self.myself);
+            let is_mine = owner == Some(self.myself);
             let from_my_shard = owner == my_shard;
-            let are_alike = self.slots.importing.is_empty() && (!mine || self.imported.is_empty());
-            if !is_kept && are_alike {
+            let can_move_range = self.slots.importing.is_empty() && (!is_mine || self.imported.is_empty());
+            if !is_kept && can_move_range {
                 let slots = first.up_to(last).len() as u16;
                 rebound.from_my_shard += if from_my_shard { slots } else { 0 };
                 taken.insert_run(first, last);
-                if mine {
-                    rebound.mine.insert_run(first, last);
+                if is_mine {
+                    rebound.lost.insert_run(first, last);
                 }
                 continue;
             }
@@ -136,12 +136,12 @@ impl Bus {
                 if is_imported || is_kept && !self.unclaimed.contains(&slot) {
                     continue;
                 }
-                if mine && self.imported.get(&slot).is_some_and(|(from, _)| *from == claimer) {
+                if is_mine && self.imported.get(&slot).is_some_and(|(from, _)| *from == claimer) {
                     rebound.defended = true;
                     continue;
                 }
-                if mine {
-                    rebound.mine.insert(slot);
+                if is_mine {
+                    rebound.lost.insert(slot);
                 }
                 rebound.from_my_shard += u16::from(from_my_shard);
                 taken.insert(slot);
@@ -188,7 +188,7 @@ impl Bus {
     fn correct_claim(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
         let foreign = packet.slots.without(&self.table.peer(sender).slots);
         let newer = self.newer_owner(&foreign, packet.config_epoch).map(|(_, owner)| owner);
-        let Some(owner) = newer.or_else(|| self.dead_rival(sender, packet, &foreign)) else {
+        let Some(owner) = newer.or_else(|| self.failed_owner_at_same_epoch(sender, packet, &foreign)) else {
             return;
         };
         let by = self.id_of(ctx.ids, sender);
@@ -202,13 +202,13 @@ impl Bus {
         if by == self.myself {
             return self.log(ctx, BusLine::UpdateAboutMe);
         }
-        let my_shard = self.slot_speaker(self.myself);
+        let my_shard = self.master_of(self.myself);
         self.imported.retain(|_, (_, until)| ctx.now.millis() < *until);
         let rebound = self.rebind(by, epoch, claimed);
         if rebound.defended {
             self.bump_epoch_without_consensus(ctx);
         }
-        self.tell_of_moved(ctx, by, &rebound.moved);
+        self.log_moved_slots(ctx, by, &rebound.moved);
         let loses = rebound.from_my_shard > 0;
         // Redis dereferences a null master pointer in this case.
         let crashes = loses && my_shard.is_none();
@@ -217,9 +217,9 @@ impl Bus {
             && (ctx.config.allow_replica_migration || claimed.len() == rebound.from_my_shard)
             && !(self.is_master() && self.rules.defects.has(Defect::OldMastersStayMasters));
         let grandmaster = self.grandmaster(Rule::ReplicasFollowMasters);
-        if !rebound.mine.is_empty() {
+        if !rebound.lost.is_empty() {
             let keeps_keys = crashes || follows || grandmaster.is_some();
-            ctx.decide(Decision::ReleaseSlots { slots: Box::new(rebound.mine), keeps_keys });
+            ctx.decide(Decision::ReleaseSlots { slots: Box::new(rebound.lost), keeps_keys });
         }
         self.then(ctx, move |bus, ctx| {
             if crashes {
@@ -237,7 +237,7 @@ impl Bus {
     }
 
     /// Logs slots that moved to another shard and clears their migrating state.
-    fn tell_of_moved(&mut self, ctx: &mut BusCtx<'_>, to: PeerIx, moved: &[(Slot, Slot, PeerIx)]) {
+    fn log_moved_slots(&mut self, ctx: &mut BusCtx<'_>, to: PeerIx, moved: &[(Slot, Slot, PeerIx)]) {
         let in_ranges = LOGS_SLOT_RANGES.is_in(self.rules.version.release());
         let (id, shard) = self.id_and_shard(ctx.ids, to);
         for &(first, last, owner) in moved {
@@ -245,13 +245,13 @@ impl Bus {
                 self.end_migrations(ctx, first, last);
             }
             let (from, from_shard) = self.id_and_shard(ctx.ids, owner);
-            let mut tell = |first, last| {
+            let mut log_range = |first, last| {
                 let line = BusLine::SlotsMoved { first, last, from, from_shard, to: id, shard };
                 self.log(ctx, line);
             };
             match in_ranges {
-                true => tell(first, last),
-                false => first.up_to(last).for_each(|slot| tell(slot, slot)),
+                true => log_range(first, last),
+                false => first.up_to(last).for_each(|slot| log_range(slot, slot)),
             }
         }
     }
@@ -267,10 +267,10 @@ impl Bus {
     }
 
     /// Returns the master of this node's master, if this node is a sub-replica and the version rule
-    /// `by` is enabled.
-    pub(super) fn grandmaster(&self, by: Rule) -> Option<PeerIx> {
+    /// `rule` is enabled.
+    pub(super) fn grandmaster(&self, rule: Rule) -> Option<PeerIx> {
         let top = self.table.peer(self.my_master()?).replica_of()?;
-        (self.rules.version.has(by) && top != self.myself).then_some(top)
+        (self.rules.version.has(rule) && top != self.myself).then_some(top)
     }
 
     /// Handles an UPDATE message, which carries the slots and config epoch of a third node (§5.10).
@@ -278,12 +278,12 @@ impl Bus {
         let Body::Update { node, config_epoch, slots } = &packet.body else { return };
         let Some(about) = self.table.find(*node) else { return };
         let old = self.table.peer(about).config_epoch;
-        let mine = self.table.peer(self.myself).config_epoch;
-        let is_dead_rival = self.rules.version.has(Rule::DeadOwnersAreToldOf)
+        let my_epoch = self.table.peer(self.myself).config_epoch;
+        let collides_with_failed_owner = self.rules.version.has(Rule::DeadOwnersAreToldOf)
             && self.is_master()
             && about != self.myself
-            && mine == *config_epoch;
-        if old >= *config_epoch && !is_dead_rival {
+            && my_epoch == *config_epoch;
+        if old >= *config_epoch && !collides_with_failed_owner {
             return;
         }
         if let Some(sender) = self.table.find(packet.sender) {
@@ -300,8 +300,8 @@ impl Bus {
         self.todo.add(Todo::SAVE | Todo::FSYNC);
         self.update_slots(ctx, about, *config_epoch, slots);
         self.then(ctx, move |bus, ctx| {
-            if is_dead_rival && bus.is_master() {
-                bus.leave_epoch(ctx, about);
+            if collides_with_failed_owner && bus.is_master() {
+                bus.bump_colliding_epoch(ctx, about);
             }
         });
     }

@@ -191,9 +191,9 @@ mod tests {
     use crate::lab::{Lab, endpoint};
 
     #[test]
-    fn work_after_a_decision_sees_its_result_and_keeps_its_order() {
+    fn continuations_run_in_order_after_decisions() {
         let mut lab = Lab::formed(3, 0, 3_000);
-        lab.forget_records();
+        lab.clear_records();
         lab.on_bus(0, |bus, ctx| {
             ctx.decide(Decision::Follow(endpoint(1)));
             bus.then(ctx, |bus, ctx| {

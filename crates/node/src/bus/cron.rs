@@ -16,7 +16,7 @@ use sim_store::time::Millis;
 /// A random peer is pinged once in this many cron runs (§1.1).
 const RANDOM_PING_CRONS: u64 = 10;
 /// The number of peers sampled for a random ping. The one with the oldest pong is chosen (§1.1).
-const RANDOM_PING_DRAWS: u32 = 5;
+const RANDOM_PING_SAMPLES: u32 = 5;
 
 impl Bus {
     /// Runs `clusterCron` once (§7).
@@ -25,33 +25,33 @@ impl Bus {
         self.sync_announced_ip(ctx);
         self.sync_names(ctx.config);
         self.sync_nofailover(ctx.config);
-        self.pfail_nodes = self.table.census().pfail;
+        self.pfail_nodes = self.table.counts().pfail;
         self.expire_handshakes(ctx);
         self.connect_missing(ctx);
         if self.cron_iteration.is_multiple_of(RANDOM_PING_CRONS) {
             self.ping_at_random(ctx);
-            self.introduce_again(ctx);
+            self.resend_meets(ctx);
         }
-        let suspects = self.check_peers(ctx);
-        self.end_cluster_cron(ctx, suspects);
+        let new_pfail = self.check_peers(ctx);
+        self.end_cluster_cron(ctx, new_pfail);
     }
 
     /// A fast path for `cluster_cron` that only checks peers, used when no other work is due
     /// (§7.1-§7.4).
-    pub(crate) fn look_after_peers(&mut self, ctx: &mut BusCtx<'_>) {
+    pub(crate) fn peers_only_cron(&mut self, ctx: &mut BusCtx<'_>) {
         self.cron_iteration += 1;
         let topology = self.table.topology();
-        self.pfail_nodes = self.table.census().pfail;
+        self.pfail_nodes = self.table.counts().pfail;
         self.connect_missing(ctx);
-        let suspects = self.check_peers(ctx);
-        if suspects || self.table.topology() != topology {
-            self.end_cluster_cron(ctx, suspects);
+        let new_pfail = self.check_peers(ctx);
+        if new_pfail || self.table.topology() != topology {
+            self.end_cluster_cron(ctx, new_pfail);
         }
     }
 
     /// Runs the replication, failover and state update steps that follow the peer checks
     /// (§7.5-§7.8).
-    fn end_cluster_cron(&mut self, ctx: &mut BusCtx<'_>, suspects: bool) {
+    fn end_cluster_cron(&mut self, ctx: &mut BusCtx<'_>, new_pfail: bool) {
         self.follow_known_master(ctx);
         self.then(ctx, Bus::time_out_manual_failover);
         self.then(ctx, |bus, ctx| {
@@ -62,7 +62,7 @@ impl Bus {
             }
         });
         self.then(ctx, move |bus, ctx| {
-            if suspects || !bus.state_ok {
+            if new_pfail || !bus.state_ok {
                 bus.update_state(ctx);
             }
         });
@@ -77,7 +77,7 @@ impl Bus {
 
     /// Samples a few peers and pings the one with the oldest pong (§7.3).
     fn ping_at_random(&mut self, ctx: &mut BusCtx<'_>) {
-        let Some(ix) = self.draw_silent() else { return };
+        let Some(ix) = self.pick_ping_target() else { return };
         let Some(link) = self.table.link(ix) else { return };
         let node = self.id_of(ctx.ids, ix);
         self.log(ctx, BusLine::Pinging { node });
@@ -95,7 +95,7 @@ impl Bus {
         let now = ctx.now.millis();
         let mut silent = std::mem::take(&mut ctx.out.silent);
         self.table.silent_since(now - Bus::ping_interval(ctx.config), &mut silent);
-        if let Some(successor) = self.successor() {
+        if let Some(successor) = self.manual_failover_replica() {
             let rank = self.table.rank(successor);
             let at = silent.partition_point(|&ix| self.table.rank(ix) < rank);
             let known = self.table.order().get(rank) == Some(&successor);
@@ -103,13 +103,13 @@ impl Bus {
                 silent.insert(at, successor);
             }
         }
-        let mut suspects = false;
+        let mut new_pfail = false;
         for &ix in &silent {
-            suspects |= self.check_peer(ctx, ix, now);
+            new_pfail |= self.check_peer(ctx, ix, now);
         }
         ctx.out.silent = silent;
-        self.table.look_ahead(now - Bus::ping_interval(ctx.config));
-        suspects
+        self.table.refresh_earliest_pong(now - Bus::ping_interval(ctx.config));
+        new_pfail
     }
 
     /// Returns the time since the last pong after which a peer is due for a ping (§7.4.3).
@@ -130,7 +130,7 @@ impl Bus {
 
     /// Returns true if this replica has no reason to start an election or to migrate.
     pub(crate) fn is_idle_replica(&mut self, config: &Config) -> bool {
-        self.master_to_replace(config).is_none() && !self.is_needed_elsewhere(config)
+        self.master_to_replace(config).is_none() && !self.is_migration_candidate(config)
     }
 
     /// Pings one peer, closes its link or flags it as PFAIL, as needed (§7.4.2-§7.4.6). Returns
@@ -143,7 +143,7 @@ impl Bus {
             return false;
         }
         let ping_sent = table.ping_sent(ix);
-        let is_successor = self.successor() == Some(ix);
+        let is_successor = self.manual_failover_replica() == Some(ix);
         if ping_sent.is_never() {
             if is_successor || now - table.pong_received(ix) > timeout.half() {
                 self.ping(ctx, ix);
@@ -185,10 +185,10 @@ impl Bus {
 
     /// Samples a few nodes and returns the one with the oldest pong, ignoring any that have no link
     /// or a pending ping (§7.3).
-    fn draw_silent(&mut self) -> Option<PeerIx> {
-        let mut lottery = self.table.lottery(&mut self.gossip_draws);
+    fn pick_ping_target(&mut self) -> Option<PeerIx> {
+        let mut lottery = self.table.sampler(&mut self.gossip_draws);
         let mut silent: Option<(Millis, PeerIx)> = None;
-        for _ in 0..RANDOM_PING_DRAWS {
+        for _ in 0..RANDOM_PING_SAMPLES {
             let ix = lottery.draw();
             let idle = self.table.link(ix).is_some() && self.table.ping_sent(ix).is_never();
             if !idle || self.table.flags(ix).any(Flags::MYSELF | Flags::HANDSHAKE) {
@@ -211,14 +211,14 @@ mod tests {
     use sim_store::rules::Version;
 
     #[test]
-    fn a_ping_without_an_answer_may_end_a_connection_to_a_node_that_talks() {
+    fn unanswered_ping_closes_link_to_active_peer() {
         let version = Version::default();
         for (version, is_open) in
             [(version, true), (version.with(Rule::LostPingsAreGivenUp), false)]
         {
             let mut lab = Lab::formed(2, 0, 1_000);
             lab.run(4_000);
-            lab.follow_version(version);
+            lab.set_version(version);
             let (peer, now) = (lab.peer(0, 1), lab.now.millis());
             let table = &mut lab.node(0).bus.table;
             table.set_ping_sent(peer, now - Millis(1_500));
@@ -255,7 +255,7 @@ mod tests {
                 bus.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
                 continue;
             }
-            if bus.manual_failover.runs()
+            if bus.manual_failover.in_progress()
                 && bus.is_master()
                 && bus.manual_failover.replica == Some(ix)
                 && let Some(link) = bus.table.link(ix)
@@ -276,12 +276,12 @@ mod tests {
     }
 
     /// Runs a small cluster through `faults` and returns a trace of all packets and log lines.
-    fn story(naive: bool, timeout: i64, faults: &[(usize, u8, u64)]) -> Vec<String> {
+    fn trace(naive: bool, timeout: i64, faults: &[(usize, u8, u64)]) -> Vec<String> {
         let mut lab = Lab::formed(4, 1, timeout);
         for node in 0..5 {
             lab.node(node).bus.naive = naive;
         }
-        let mut told = Vec::new();
+        let mut events = Vec::new();
         for &(node, fault, then) in faults {
             match fault {
                 0 => lab.kill(node),
@@ -313,23 +313,23 @@ mod tests {
                 let gossip: Vec<_> = s.packet.gossip.iter().map(|g| (g.node, g.flags)).collect();
                 format!("{} -> {}: {:?} {gossip:?}", s.from, s.to, s.packet.kind)
             });
-            told.extend(sent);
-            told.extend(lab.lines.iter().map(|line| format!("{line:?}")));
-            lab.forget_records();
+            events.extend(sent);
+            events.extend(lab.lines.iter().map(|line| format!("{line:?}")));
+            lab.clear_records();
         }
-        told
+        events
     }
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
         #[test]
-        fn looking_only_at_who_is_due_changes_nothing_7_4(
+        fn lazy_peer_scan_matches_full_scan_7_4(
             timeout in prop::sample::select(vec![300_i64, 1_000, 2_001, 5_000]),
             faults in prop::collection::vec((0..5_usize, 0..8_u8, 100..6_000_u64), 1..6),
         ) {
-            let lazy = story(false, timeout, &faults);
+            let lazy = trace(false, timeout, &faults);
             prop_assert!(!lazy.is_empty());
-            prop_assert_eq!(lazy, story(true, timeout, &faults));
+            prop_assert_eq!(lazy, trace(true, timeout, &faults));
         }
     }
 
@@ -367,21 +367,21 @@ mod tests {
         lab.act(0, |node, ctx| node.bus.start_handshake(ctx, endpoint(1)));
         lab.act(1, |node, ctx| node.bus.start_handshake(ctx, endpoint(2)));
         let met = lab.run_until(5_000, |lab| lab.find(0, 2).is_some());
-        lab.forget_records();
+        lab.clear_records();
         lab.run(101);
         assert_eq!(lab.count(0, 2, MessageType::Ping), 2, "met after {met} ms");
     }
 
     #[test]
-    fn the_successor_is_pinged_at_every_cron_7_4_4() {
+    fn manual_failover_replica_is_pinged_every_cron_7_4_4() {
         let mut lab = Lab::formed(3, 1, 4_000);
         lab.run(6_000);
         lab.cut.insert((0, 3));
         lab.ask(3, "CLUSTER FAILOVER");
-        assert!(lab.node(0).bus.manual_failover.runs());
+        assert!(lab.node(0).bus.manual_failover.in_progress());
         let successor = lab.peer(0, 3);
         for pinged_just_now in [false, true, false] {
-            lab.forget_records();
+            lab.clear_records();
             lab.now = lab.now + sim_store::time::Span::millis(100);
             let now = lab.now.millis();
             lab.act(0, |node, ctx| {
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn the_state_is_looked_at_after_a_new_pfail_and_while_it_is_fail_7_8() {
+    fn state_updates_on_new_pfail_and_while_down_7_8() {
         let mut lab = Lab::formed(3, 0, 1_000);
         lab.run(4_000);
         lab.isolate(0);
@@ -419,10 +419,10 @@ mod tests {
     }
 
     #[test]
-    fn somebody_is_pinged_every_tenth_cron_7_3() {
+    fn random_ping_every_tenth_cron_7_3() {
         let mut lab = Lab::formed(6, 0, 1_000_000);
         lab.run(901);
-        lab.forget_records();
+        lab.clear_records();
         lab.run(10_000);
         let pings = lab.sent.iter().filter(|s| s.from == 0 && s.packet.kind == MessageType::Ping);
         assert_eq!(pings.count(), 10);
@@ -431,24 +431,24 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_silent_of_five_draws_is_pinged_7_3() {
+    fn random_ping_prefers_oldest_pong_7_3() {
         let mut lab = Lab::formed(3, 0, 1_000_000);
         lab.run(300);
         let (old, young) = (lab.peer(0, 1), lab.peer(0, 2));
         let bus = &mut lab.node(0).bus;
         bus.table.set_pong_received(old, Millis(1_000));
         bus.table.set_pong_received(young, Millis(2_000));
-        let picks: Vec<Option<PeerIx>> = (0..500).map(|_| bus.draw_silent()).collect();
-        let count = |who| picks.iter().filter(|&&pick| pick == who).count();
+        let picks: Vec<Option<PeerIx>> = (0..500).map(|_| bus.pick_ping_target()).collect();
+        let count = |peer| picks.iter().filter(|&&pick| pick == peer).count();
         assert!(count(Some(old)) > 3 * count(Some(young)), "the oldest peer should usually be among the five samples");
         bus.table.set_ping_sent(old, Millis(5));
-        let picks: Vec<Option<PeerIx>> = (0..500).map(|_| bus.draw_silent()).collect();
+        let picks: Vec<Option<PeerIx>> = (0..500).map(|_| bus.pick_ping_target()).collect();
         assert!(!picks.contains(&Some(old)), "a peer with a pending ping should be skipped");
         assert!(picks.contains(&None), "all five samples can be unusable (15.35)");
     }
 
     #[test]
-    fn who_is_suspected_is_counted_by_the_next_cron_7_2() {
+    fn pfail_count_updates_at_next_cron_7_2() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(3_000);
         let peer = lab.peer(0, 1);
@@ -460,33 +460,33 @@ mod tests {
     }
 
     #[test]
-    fn the_flag_against_failovers_follows_the_configuration_7_1() {
+    fn nofailover_flag_follows_config_7_1() {
         let mut lab = Lab::formed(1, 1, 15_000);
         lab.run(300);
-        lab.forget_records();
+        lab.clear_records();
         lab.node(1).config.replica_no_failover = true;
         lab.run(100);
         assert!(lab.line(1, 1).contains(" myself,slave,nofailover "));
         assert!(lab.saves.contains(&(1, false)));
         let ping = lab.message(1, MessageType::Ping);
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         assert!(lab.line(0, 1).contains(" slave,nofailover "), "peers should copy the flag (§5.6.1)");
         lab.node(1).config.replica_no_failover = false;
         lab.run(100);
         let ping = lab.message(1, MessageType::Ping);
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         assert!(lab.line(0, 1).contains(" slave "));
     }
 
     #[test]
-    fn a_changed_announced_address_is_taken_over_7_1() {
+    fn announced_ip_change_is_applied_7_1() {
         let mut lab = Lab::formed(2, 0, 15_000);
         lab.run(300);
         lab.node(0).config.announce_ip = Some(ip(30));
         lab.run(100);
         assert!(lab.line(0, 0).contains(" 10.0.0.31:7000@17000 "));
         let ping = lab.message(0, MessageType::Ping);
-        lab.hear(1, 0, &ping);
+        lab.deliver(1, 0, &ping);
         let text = format!("Address updated for node {}, now 10.0.0.31:7000", id(0));
         assert!(lab.logged(1, &text));
     }

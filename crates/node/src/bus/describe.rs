@@ -43,7 +43,7 @@ impl Bus {
 
     /// Returns the config epoch to display. For a replica, this is its master's epoch (§10.2).
     fn shown_epoch(&self, ix: PeerIx) -> Epoch {
-        self.table.peer(self.slot_speaker(ix).unwrap_or(ix)).config_epoch
+        self.table.peer(self.master_of(ix).unwrap_or(ix)).config_epoch
     }
 
     /// Returns the `CLUSTER INFO` output (§10.1).
@@ -96,12 +96,12 @@ impl Bus {
     /// Writes the number of PFAIL and FAIL nodes, overall and among masters with slots.
     fn write_failed_nodes(&self, out: &mut String) -> fmt::Result {
         for (kind, votes) in [("nodes", false), ("voting_nodes", true)] {
-            let count = |flag, but| {
-                let is_meant = |&&ix: &&PeerIx| {
+            let count = |flag, excluded| {
+                let is_counted = |&&ix: &&PeerIx| {
                     let flags = self.table.flags(ix);
-                    flags.any(flag) && !flags.any(but) && (!votes || self.owns_slots(ix))
+                    flags.any(flag) && !flags.any(excluded) && (!votes || self.owns_slots(ix))
                 };
-                self.table.order().iter().filter(is_meant).count()
+                self.table.order().iter().filter(is_counted).count()
             };
             let suspected = count(Flags::PFAIL, Flags::FAIL);
             write!(out, "cluster_{kind}_pfail:{suspected}\r\n")?;
@@ -129,13 +129,13 @@ impl Bus {
 
 /// Writes the message counters for one direction. Zero counters are omitted, except for the total
 /// (§10.1).
-fn write_counters(out: &mut String, way: &str, counters: &[u64; COUNTERS.len()]) -> fmt::Result {
+fn write_counters(out: &mut String, direction: &str, counters: &[u64; COUNTERS.len()]) -> fmt::Result {
     for (name, &count) in COUNTERS.iter().zip(counters) {
         if count > 0 {
-            write!(out, "cluster_stats_messages_{name}_{way}:{count}\r\n")?;
+            write!(out, "cluster_stats_messages_{name}_{direction}:{count}\r\n")?;
         }
     }
-    write!(out, "cluster_stats_messages_{way}:{}\r\n", counters.iter().sum::<u64>())
+    write!(out, "cluster_stats_messages_{direction}:{}\r\n", counters.iter().sum::<u64>())
 }
 
 #[cfg(test)]
@@ -145,7 +145,7 @@ mod tests {
     use sim_store::time::Millis;
 
     #[test]
-    fn a_line_says_everything_10_2() {
+    fn node_line_has_all_fields_10_2() {
         let mut lab = Lab::formed(3, 1, 15_000);
         let peer = lab.peer(0, 1);
         lab.node(0).bus.table.set_ping_sent(peer, Millis(1_622_092_214_001));
@@ -155,9 +155,9 @@ mod tests {
             id(1)
         );
         assert_eq!(lab.line(0, 1), expected);
-        let mine = lab.line(0, 0);
-        assert!(mine.contains(" myself,master - 0 "), "{mine}");
-        assert!(mine.ends_with(" 1 connected 0-5460"), "{mine}");
+        let own_line = lab.line(0, 0);
+        assert!(own_line.contains(" myself,master - 0 "), "{own_line}");
+        assert!(own_line.ends_with(" 1 connected 0-5460"), "{own_line}");
     }
 
     #[test]
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_are_told_in_runs_and_open_ones_last_10_2() {
+    fn slots_are_listed_as_ranges_then_open_slots_10_2() {
         let mut lab = Lab::alone(2);
         let me = lab.peer(0, 0);
         let other = lab.peer(1, 1);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_are_listed_but_not_saved_10_2() {
+    fn handshake_nodes_are_listed_but_not_saved_10_2() {
         let mut lab = Lab::alone(1);
         lab.act(0, |node, ctx| node.bus.start_handshake(ctx, crate::lab::endpoint(1)));
         let node = lab.nodes[0].as_ref().unwrap();
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn info_counts_slots_by_their_owners_condition_10_1() {
+    fn info_counts_slots_by_owner_state_10_1() {
         let mut lab = Lab::formed(3, 1, 15_000);
         lab.run(3_000);
         let (failing, suspected) = (lab.peer(0, 1), lab.peer(0, 2));
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replicas_own_epoch_is_its_masters_10_1() {
+    fn replica_info_shows_master_epoch_10_1() {
         let mut lab = Lab::formed(3, 1, 15_000);
         let master = lab.peer(3, 0);
         lab.node(3).bus.table.peer_mut(master).config_epoch = Epoch(12);

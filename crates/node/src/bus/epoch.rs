@@ -30,13 +30,13 @@ impl Bus {
     /// Sets a node's config epoch and notifies observers.
     pub(super) fn set_config_epoch(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx, epoch: Epoch) {
         self.table.peer_mut(ix).config_epoch = epoch;
-        ctx.out.belief(|| Notice::ConfigEpoch { of: self.table.node(ix), epoch });
+        ctx.out.view_notice(|| Notice::ConfigEpoch { of: self.table.node(ix), epoch });
     }
 
     /// Sets `currentEpoch` and notifies observers.
     pub(super) fn set_current_epoch(&mut self, ctx: &mut Ctx<'_>, epoch: Epoch) {
         self.current_epoch = epoch;
-        ctx.out.belief(|| Notice::CurrentEpoch(epoch));
+        ctx.out.view_notice(|| Notice::CurrentEpoch(epoch));
     }
 
     /// Increments `currentEpoch` and adopts it as this node's config epoch.
@@ -49,8 +49,8 @@ impl Bus {
     /// Takes a new config epoch without an election, unless this node already has the highest one.
     /// Returns true if the epoch changed (`clusterBumpConfigEpochWithoutConsensus`, §2.8.2).
     pub(crate) fn bump_epoch_without_consensus(&mut self, ctx: &mut BusCtx<'_>) -> bool {
-        let mine = self.table.peer(self.myself).config_epoch;
-        if mine != Epoch(0) && mine == self.max_epoch() || self.election_comes_first(ctx) {
+        let my_epoch = self.table.peer(self.myself).config_epoch;
+        if my_epoch != Epoch(0) && my_epoch == self.max_epoch() || self.replica_election_pending(ctx) {
             return false;
         }
         let epoch = self.take_next_epoch(ctx);
@@ -58,30 +58,30 @@ impl Bus {
             self.todo.add(Todo::SAVE | Todo::FSYNC);
         }
         self.log(ctx, BusLine::EpochTaken { epoch });
-        self.tell_epoch();
+        self.broadcast_epoch();
         true
     }
 
     /// Returns true if one of this node's replicas has requested votes and may be about to win, or
     /// may already have won unnoticed (`elections-come-first`).
-    fn election_comes_first(&self, ctx: &BusCtx<'_>) -> bool {
-        let Some((heir, asked)) = self.heir_asked.filter(|_| self.is_master()) else {
+    fn replica_election_pending(&self, ctx: &BusCtx<'_>) -> bool {
+        let Some((replica, requested_at)) = self.replica_vote_request.filter(|_| self.is_master()) else {
             return false;
         };
-        let over = asked + ctx.config.timing().election_timeout();
+        let expiry = requested_at + ctx.config.timing().election_timeout();
         self.rules.version.has(Rule::ElectionsComeFirst)
-            && (ctx.now.millis() < over || !self.has_said_since(heir, over))
+            && (ctx.now.millis() < expiry || !self.received_data_since(replica, expiry))
     }
 
     /// Returns true if `node` has sent a packet since `then`, or is no longer in the table.
-    fn has_said_since(&self, node: NodeIx, then: Millis) -> bool {
+    fn received_data_since(&self, node: NodeIx, then: Millis) -> bool {
         let table = &self.table;
         table.find(node).is_none_or(|ix| table.peer(ix).data_received >= then)
     }
 
     /// Advances `currentEpoch` well past any epoch that this node may have missed, if one of
     /// `rules` is enabled.
-    pub(super) fn leap(&mut self, ctx: &mut BusCtx<'_>, rules: &[Rule]) {
+    pub(super) fn skip_epochs(&mut self, ctx: &mut BusCtx<'_>, rules: &[Rule]) {
         const MISSED: u64 = 100;
         if rules.iter().any(|&rule| self.rules.version.has(rule)) {
             let greatest = self.max_epoch();
@@ -92,27 +92,27 @@ impl Bus {
     /// Resolves a config epoch collision between two masters. The one with the smaller node ID
     /// takes a new epoch (`clusterHandleConfigEpochCollision`, §5.11).
     pub(super) fn resolve_epoch_collision(&mut self, ctx: &mut BusCtx<'_>, other: PeerIx) {
-        let theirs = self.id_of(ctx.ids, other);
-        let they_move = theirs <= self.id_of(ctx.ids, self.myself);
-        if !they_move {
-            self.leave_epoch(ctx, other);
+        let other_id = self.id_of(ctx.ids, other);
+        let other_bumps = other_id <= self.id_of(ctx.ids, self.myself);
+        if !other_bumps {
+            self.bump_colliding_epoch(ctx, other);
         }
     }
 
     /// Takes a new config epoch because the current one collides with that of `other` (§5.11).
-    pub(super) fn leave_epoch(&mut self, ctx: &mut BusCtx<'_>, other: PeerIx) {
+    pub(super) fn bump_colliding_epoch(&mut self, ctx: &mut BusCtx<'_>, other: PeerIx) {
         if self.rules.defects.has(Defect::CollisionsStay) {
             return;
         }
-        let theirs = self.id_of(ctx.ids, other);
+        let other_id = self.id_of(ctx.ids, other);
         let epoch = self.take_next_epoch(ctx);
         self.save_config(ctx, true);
-        self.log(ctx, BusLine::EpochCollision { with: theirs, epoch });
-        self.tell_epoch();
+        self.log(ctx, BusLine::EpochCollision { with: other_id, epoch });
+        self.broadcast_epoch();
     }
 
     /// Broadcasts the new epoch once it is saved (`epochs-are-told`).
-    fn tell_epoch(&mut self) {
+    fn broadcast_epoch(&mut self) {
         if self.rules.version.has(Rule::EpochsAreTold) {
             self.todo.add(Todo::TELL_ALL);
         }
@@ -135,7 +135,7 @@ mod tests {
     use sim_store::rules::Version;
 
     #[test]
-    fn the_greatest_epoch_counts_everybodys_2_8_1() {
+    fn max_epoch_covers_all_nodes_2_8_1() {
         let mut lab = Lab::formed(3, 0, 3_000);
         let other = lab.peer(0, 2);
         assert_eq!(lab.node(0).bus.max_epoch(), Epoch(3));
@@ -149,7 +149,7 @@ mod tests {
     fn an_epoch_is_bumped_unless_it_is_the_greatest_2_8_2() {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(300);
-        lab.forget_records();
+        lab.clear_records();
         assert!(lab.on_bus(0, |bus, ctx| bus.bump_epoch_without_consensus(ctx)));
         assert!(lab.logged(0, "New configEpoch set to 4"));
         assert_eq!(lab.saves, [(0, true)]);
@@ -161,8 +161,8 @@ mod tests {
     fn a_bump_that_is_not_saved_is_forgotten_2_8_2() {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(300);
-        lab.forget_records();
-        lab.mislead([Defect::BumpsAreNotSaved]);
+        lab.clear_records();
+        lab.inject_defects([Defect::BumpsAreNotSaved]);
         assert!(lab.on_bus(0, |bus, ctx| bus.bump_epoch_without_consensus(ctx)));
         assert!(lab.saves.is_empty());
         lab.kill(0);
@@ -171,27 +171,27 @@ mod tests {
     }
 
     #[test]
-    fn no_epoch_is_taken_amid_an_election_of_my_own_replica_if_the_rule_says_so() {
+    fn replica_election_blocks_epoch_bump() {
         for (rules, is_taken) in
             [(Version::default(), true), (Version::default().with(Rule::ElectionsComeFirst), false)]
         {
             let mut lab = Lab::formed(3, 1, 3_000);
-            lab.follow_version(rules);
+            lab.set_version(rules);
             lab.run(300);
             let request = lab.message(3, MessageType::AuthRequest);
-            lab.hear(0, 3, &request);
+            lab.deliver(0, 3, &request);
             assert_eq!(lab.on_bus(0, |bus, ctx| bus.bump_epoch_without_consensus(ctx)), is_taken);
         }
     }
 
     #[test]
-    fn no_epoch_is_taken_before_my_replica_says_that_it_is_still_one_if_the_rule_says_so() {
+    fn epoch_bump_waits_for_packet_from_candidate() {
         for is_cut_off in [true, false] {
             let mut lab = Lab::formed(3, 1, 3_000);
-            lab.follow_version(Version::default().with(Rule::ElectionsComeFirst));
+            lab.set_version(Version::default().with(Rule::ElectionsComeFirst));
             lab.run(300);
             let request = lab.message(3, MessageType::AuthRequest);
-            lab.hear(0, 3, &request);
+            lab.deliver(0, 3, &request);
             if is_cut_off {
                 lab.isolate(3);
             }
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_masters_with_one_epoch_the_smaller_id_moves_5_11() {
+    fn smaller_id_bumps_on_collision_5_11() {
         let mut lab = Lab::formed(2, 0, 3_000);
         lab.run(300);
         for node in [0, 1] {
@@ -218,11 +218,11 @@ mod tests {
         }
         lab.isolate(0);
         let ping = lab.message(0, MessageType::Ping);
-        lab.hear(1, 0, &ping);
+        lab.deliver(1, 0, &ping);
         assert_eq!(lab.node(1).bus.current_epoch, Epoch(2), "the node with the greater ID should keep its epoch");
-        lab.forget_records();
+        lab.clear_records();
         let ping = lab.message(1, MessageType::Ping);
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         assert_eq!(lab.node(0).bus.current_epoch, Epoch(3));
         assert_eq!(lab.saves.first(), Some(&(0, true)));
         let text =
@@ -231,10 +231,10 @@ mod tests {
     }
 
     #[test]
-    fn two_masters_that_do_not_move_keep_one_epoch_5_11() {
+    fn defect_leaves_collision_unresolved_5_11() {
         let mut lab = Lab::formed(2, 0, 3_000);
         lab.run(300);
-        lab.mislead([Defect::CollisionsStay]);
+        lab.inject_defects([Defect::CollisionsStay]);
         for node in [0, 1] {
             let me = lab.node(node).bus.myself;
             lab.node(node).bus.table.peer_mut(me).config_epoch = Epoch(2);
@@ -247,18 +247,18 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_never_moves_its_epoch_5_11() {
+    fn replica_ignores_epoch_collision_5_11() {
         let mut lab = Lab::formed(1, 1, 3_000);
         lab.run(300);
         let me = lab.node(1).bus.myself;
         lab.node(1).bus.table.peer_mut(me).config_epoch = Epoch(1);
         let ping = lab.message(0, MessageType::Ping);
-        lab.hear(1, 0, &ping);
+        lab.deliver(1, 0, &ping);
         assert_eq!(lab.node(1).bus.current_epoch, Epoch(1));
     }
 
     #[test]
-    fn a_replica_has_an_epoch_of_its_own_that_it_does_not_show_2_8_3() {
+    fn replica_epoch_is_hidden_but_counts_2_8_3() {
         let mut lab = Lab::formed(3, 1, 3_000);
         lab.run(300);
         let me = lab.node(3).bus.myself;

@@ -70,29 +70,29 @@ impl Bus {
             && self.drop_reports(ctx, about, |report| report.reporter == reporter)
     }
 
-    /// Removes the failure reports about a node that match `is_over`. Returns true if any were
+    /// Removes the failure reports about a node that match `should_drop`. Returns true if any were
     /// removed.
     fn drop_reports(
         &mut self,
         ctx: &mut Ctx<'_>,
         about: PeerIx,
-        is_over: impl Fn(&FailReport) -> bool,
+        should_drop: impl Fn(&FailReport) -> bool,
     ) -> bool {
         if ctx.out.beliefs {
-            for report in self.table.fail_reports(about).iter().filter(|report| is_over(report)) {
+            for report in self.table.fail_reports(about).iter().filter(|report| should_drop(report)) {
                 let (about, by) = (self.table.node(about), self.table.node(report.reporter));
-                ctx.out.belief(|| Notice::ReportOver { about, by });
+                ctx.out.view_notice(|| Notice::ReportOver { about, by });
             }
         }
         self.table.change_reports(about, |reports| {
             let before = reports.len();
-            reports.retain(|report| !is_over(report));
+            reports.retain(|report| !should_drop(report));
             reports.len() < before
         })
     }
 
     /// Returns the masters that made up the quorum, for the FAIL notice.
-    fn verdict(&self, ctx: &mut Ctx<'_>, about: PeerIx) -> FailEvidence {
+    fn fail_evidence(&self, ctx: &mut Ctx<'_>, about: PeerIx) -> FailEvidence {
         let reports = self.table.fail_reports(about).iter().map(|report| report.reporter);
         let me = self.is_master().then_some(self.myself);
         let reporters: Vec<_> = reports.chain(me).map(|ix| self.table.node(ix)).collect();
@@ -147,9 +147,9 @@ impl Bus {
                 return;
             }
             if counts && self.add_report(about, reporter, now) {
-                let (its, by) = (self.table.node(about), self.table.node(reporter));
-                ctx.out.belief(|| Notice::Reported { about: its, by });
-                let (by, node) = (ctx.ids.id(by), ctx.ids.id(its));
+                let (subject, by) = (self.table.node(about), self.table.node(reporter));
+                ctx.out.view_notice(|| Notice::Reported { about: subject, by });
+                let (by, node) = (ctx.ids.id(by), ctx.ids.id(subject));
                 self.log(ctx, BusLine::ReportedFailing { by, node });
             }
             // Since Valkey 9, a report from a replica triggers the quorum check even though it does
@@ -173,12 +173,12 @@ impl Bus {
         unanswered: Millis,
     ) -> bool {
         let node = self.id_of(ctx.ids, ix);
-        let is_told =
+        let logs_notice =
             LOGS_SUSPICIONS.is_in(self.rules.version.release()) && !self.owns_slots(self.myself);
         self.log(
             ctx,
-            match is_told {
-                true => BusLine::SuspectedHere { node },
+            match logs_notice {
+                true => BusLine::PossiblyFailingNotice { node },
                 false => BusLine::PossiblyFailing { node },
             },
         );
@@ -189,9 +189,9 @@ impl Bus {
             self.mark_failing(ctx, ix);
         }
         let version = self.rules.version;
-        let decides = version.has(Rule::SuspicionDecides) && self.owns_slots(self.myself)
+        let checks_quorum = version.has(Rule::SuspicionDecides) && self.owns_slots(self.myself)
             || version.has(Rule::SoleMasterDecides) && self.is_master() && self.size == 1;
-        if decides {
+        if checks_quorum {
             self.mark_failing_if_needed(ctx, ix);
         }
         true
@@ -201,14 +201,14 @@ impl Bus {
     /// as failing (`markNodeAsFailingIfNeeded`, §6.3).
     fn mark_failing_if_needed(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         let flags = self.table.flags(ix);
-        if !flags.any(Flags::PFAIL) || flags.any(Flags::FAIL) || self.may_not_judge(ctx) {
+        if !flags.any(Flags::PFAIL) || flags.any(Flags::FAIL) || self.is_barred_from_marking_fail(ctx) {
             return;
         }
-        let i_count = match self.rules.version.has(Rule::SlotOwnersReport) {
+        let counts_self = match self.rules.version.has(Rule::SlotOwnersReport) {
             true => self.owns_slots(self.myself),
             false => self.is_master(),
         };
-        let votes = self.failure_report_count(ctx, ix) + u32::from(i_count);
+        let votes = self.failure_report_count(ctx, ix) + u32::from(counts_self);
         if votes >= self.quorum() {
             self.mark_failing(ctx, ix);
         }
@@ -217,17 +217,17 @@ impl Bus {
     /// Returns true if a version rule forbids this node to mark others as FAIL, because it is new
     /// to the cluster (`newcomers-decide-nothing`) or was recently isolated
     /// (`minorities-decide-nothing`).
-    fn may_not_judge(&self, ctx: &BusCtx<'_>) -> bool {
-        self.rules.version.has(Rule::NewcomersDecideNothing) && self.is_new_here()
-            || self.was_cut_off(ctx, Rule::MinoritiesDecideNothing)
+    fn is_barred_from_marking_fail(&self, ctx: &BusCtx<'_>) -> bool {
+        self.rules.version.has(Rule::NewcomersDecideNothing) && self.has_incomplete_view()
+            || self.was_recently_isolated(ctx, Rule::MinoritiesDecideNothing)
     }
 
     /// Returns true if `rule` is enabled and this node was recently stalled or in a minority, so
     /// that its PFAIL flags may only reflect its own isolation.
-    pub(super) fn was_cut_off(&self, ctx: &BusCtx<'_>, rule: Rule) -> bool {
-        let answered = Millis(ctx.config.node_timeout.0 / 2);
+    pub(super) fn was_recently_isolated(&self, ctx: &BusCtx<'_>, rule: Rule) -> bool {
+        let grace_period = Millis(ctx.config.node_timeout.0 / 2);
         self.rules.version.has(rule)
-            && ctx.now.millis() - self.among_minority.max(self.stalled) < answered
+            && ctx.now.millis() - self.among_minority.max(self.stalled) < grace_period
     }
 
     /// Marks a node as FAIL and broadcasts a FAIL message (§6.3).
@@ -235,10 +235,10 @@ impl Bus {
         let node = self.id_of(ctx.ids, ix);
         self.log(ctx, BusLine::MarkedFailing { node });
         self.set_fail(ctx, ix);
-        self.master_may_have_failed(ix);
+        self.check_master_failure(ix);
         let about = self.table.node(ix);
         if ctx.out.notices {
-            let by = self.verdict(ctx, ix);
+            let by = self.fail_evidence(ctx, ix);
             ctx.out.notice(Notice::Fail { about, by });
         }
         if self.rules.defects.has(Defect::FailIsNotTold) {
@@ -265,7 +265,7 @@ impl Bus {
         if !self.table.flags(ix).any(Flags::FAIL | Flags::MYSELF) {
             self.log(ctx, BusLine::FailReceived { by, node });
             self.set_fail(ctx, ix);
-            self.master_may_have_failed(ix);
+            self.check_master_failure(ix);
             ctx.out.notice(Notice::Fail { about, by: FailEvidence::Message(packet.sender) });
         }
     }
@@ -293,13 +293,13 @@ impl Bus {
         let failed = self.table.history(ix).fail_time;
         let undo_after = ctx.config.timing().fail_undo();
         let has_lasted = ctx.now.millis() - failed > undo_after;
-        let ends = !self.rules.defects.has(Defect::FailNeverEnds);
+        let can_clear = !self.rules.defects.has(Defect::FailNeverEnds);
         let node = self.id_of(ctx.ids, ix);
         let line = if flags.is_replica() {
             BusLine::ReplicaBack { node }
         } else if slots == 0 {
             BusLine::EmptyMasterBack { node }
-        } else if flags.is_master() && has_lasted && ends {
+        } else if flags.is_master() && has_lasted && can_clear {
             BusLine::MasterBack { node }
         } else {
             return;
@@ -307,7 +307,7 @@ impl Bus {
         self.log(ctx, line);
         self.table.clear_flags(ix, Flags::FAIL);
         if self.my_master() == Some(ix) {
-            self.siblings.i_know = false;
+            self.siblings.my_master_failed = false;
         }
         self.todo.add(Todo::UPDATE | Todo::SAVE);
         ctx.out.notice(Notice::FailCleared(self.table.node(ix)));

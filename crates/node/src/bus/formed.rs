@@ -12,7 +12,7 @@ use crate::effect::LinkId;
 use crate::table::{Names, PeerIx};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
-use crate::wire::section::GivenNames;
+use crate::wire::section::AnnouncedNames;
 use sim_store::id::{Ids, NodeId};
 use sim_store::time::{Millis, Span};
 
@@ -23,7 +23,7 @@ pub struct FormedCluster {
     names: Arc<Names>,
     slots: SlotMap,
     current_epoch: Epoch,
-    given_names: Vec<(NodeId, Arc<GivenNames>)>,
+    given_names: Vec<(NodeId, Arc<AnnouncedNames>)>,
 }
 
 #[derive(Debug)]
@@ -77,17 +77,17 @@ impl FormedCluster {
     }
 
     /// Sets the hostnames and human-readable names of members.
-    pub fn with_names(self, given_names: Vec<(NodeId, Arc<GivenNames>)>) -> FormedCluster {
+    pub fn with_names(self, given_names: Vec<(NodeId, Arc<AnnouncedNames>)>) -> FormedCluster {
         FormedCluster { given_names, ..self }
     }
 
-    pub fn given_names(&self) -> &[(NodeId, Arc<GivenNames>)] {
+    pub fn given_names(&self) -> &[(NodeId, Arc<AnnouncedNames>)] {
         &self.given_names
     }
 
     /// Raises `currentEpoch` to at least `epoch`.
     #[must_use]
-    pub fn at_least_in(mut self, epoch: Epoch) -> FormedCluster {
+    pub fn with_min_epoch(mut self, epoch: Epoch) -> FormedCluster {
         self.current_epoch = self.current_epoch.max(epoch);
         self
     }
@@ -124,16 +124,16 @@ impl Bus {
         self.slots = cluster.slots.clone();
         self.current_epoch = self.epoch_after(cluster.current_epoch);
         for (at, member) in cluster.members.iter().enumerate() {
-            self.take_over(PeerIx::nth(at), member, now);
+            self.load_member(PeerIx::nth(at), member, now);
         }
-        let mine = cluster.entries().position(|entry| Some(entry.id) == me);
-        self.myself = PeerIx::nth(mine.ok_or(NodesConfError::Corrupted)?);
+        let my_index = cluster.entries().position(|entry| Some(entry.id) == me);
+        self.myself = PeerIx::nth(my_index.ok_or(NodesConfError::Corrupted)?);
         self.table.set_flags(self.myself, Flags::MYSELF);
-        self.found_shards();
+        self.init_shards();
         Ok(())
     }
 
-    fn take_over(&mut self, ix: PeerIx, member: &FormedMember, now: Millis) {
+    fn load_member(&mut self, ix: PeerIx, member: &FormedMember, now: Millis) {
         self.table.set_flags(ix, member.entry.flags);
         if member.entry.answered {
             self.table.set_pong_received(ix, now);
@@ -160,12 +160,12 @@ impl Bus {
         cron_runs: u64,
     ) {
         let now = ctx.now.millis();
-        let mut draws = self.gossip_draws.burst();
+        let mut rng = self.gossip_draws.burst();
         let longest = longest_silence(ctx.config.node_timeout, links.len());
         for (at, &link) in links.iter().enumerate() {
-            let silence = draws.span(Span::ZERO, longest) + draws.span(Span::ZERO, longest);
+            let silence = rng.span(Span::ZERO, longest) + rng.span(Span::ZERO, longest);
             let answered = now - Millis(silence.as_millis() as i64 / 2);
-            self.table.meet_again(PeerIx::nth(at), link, answered);
+            self.table.init_steady_state(PeerIx::nth(at), link, answered);
         }
         self.cron_iteration = cron_runs;
         self.first_state_check = now - ctx.config.timing().writable_delay();
@@ -190,7 +190,7 @@ mod tests {
     use crate::process::Disk;
 
     #[test]
-    fn a_formed_cluster_is_as_if_loaded_from_a_file_12_3() {
+    fn formed_cluster_matches_loaded_config_12_3() {
         let mut formed = Lab::formed(3, 4, 15_000);
         formed.act(1, |node, ctx| node.bus.save_config(ctx, false));
         let text = formed.saved[1].clone().unwrap();
@@ -198,9 +198,9 @@ mod tests {
         let mut loaded = Lab::start(1, disk, Config::default());
         for node in 0..7 {
             let (a, b) = (formed.peer(1, node), loaded.peer(0, node));
-            let (here, there) = (&formed.nodes[1], &loaded.nodes[0]);
+            let (here, loaded_node) = (&formed.nodes[1], &loaded.nodes[0]);
             let here = &here.as_ref().unwrap().bus.table;
-            let there = &there.as_ref().unwrap().bus.table;
+            let there = &loaded_node.as_ref().unwrap().bus.table;
             assert_eq!(here.peer(a).slots, there.peer(b).slots);
             assert_eq!(here.peer(a).slot_count, there.peer(b).slot_count);
             assert_eq!(here.replicas(a).len(), there.replicas(b).len());

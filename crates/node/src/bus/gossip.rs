@@ -5,10 +5,10 @@
 //! entries. Sampling and merging touch only the compact arrays of the [table](crate::table).
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision};
-use crate::table::{Drawn, PeerIx, Quota, Table};
+use crate::table::{GossipScratch, PeerIx, Quota, Table};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
-use crate::wire::section::{Gossip, Section};
+use crate::wire::section::{Gossip, GossipSection};
 use sim_store::rules::{Defect, Rule};
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
@@ -17,15 +17,15 @@ use sim_store::time::Millis;
 const PONG_TOLERANCE: Millis = Millis(500);
 
 /// From this many entries on, it is faster to sample most of them in a single pass over all nodes.
-const MANY: usize = 20;
+const BULK_SAMPLE_THRESHOLD: usize = 20;
 
 impl Bus {
     /// Fills the gossip section with a random sample of nodes, followed by the PFAIL nodes (§4.4).
-    pub(super) fn select_gossip(&mut self, drawn: &mut Drawn, section: &mut Section) {
+    pub(super) fn select_gossip(&mut self, drawn: &mut GossipScratch, section: &mut GossipSection) {
         self.draw_gossip(drawn, section);
         if self.pfail_nodes > 0 {
             self.append_pfail(&mut drawn.failing);
-            drawn.failing.iter().for_each(|&ix| section.push(self.table.describe(ix)));
+            drawn.failing.iter().for_each(|&ix| section.push(self.table.gossip_entry(ix)));
         }
         if self.rules.version.has(Rule::FailedOwnersAreGossiped) {
             self.append_failed_owners(section);
@@ -35,48 +35,48 @@ impl Bus {
     /// Appends every failed master that still owns slots, so that a node that missed the FAIL
     /// message can collect failure reports (`failed-owners-are-gossiped`).
     #[cold]
-    fn append_failed_owners(&self, section: &mut Section) {
+    fn append_failed_owners(&self, section: &mut GossipSection) {
         let table = &self.table;
         for &ix in table.order() {
             if table.flags(ix).any(Flags::FAIL) && table.peer(ix).slot_count > 0 {
-                section.push(table.describe(ix));
+                section.push(table.gossip_entry(ix));
             }
         }
     }
 
     /// Samples a tenth of the known nodes, but at least three, like `clusterSendPing` (§4.4).
-    fn draw_gossip(&mut self, memory: &mut Drawn, section: &mut Section) {
+    fn draw_gossip(&mut self, scratch: &mut GossipScratch, section: &mut GossipSection) {
         let known = self.table.len();
-        let mut hoped_for = known.saturating_sub(2);
-        let most = (known / 10).max(3).min(hoped_for);
-        let mut quota = Quota { draws: 3 * most, wanted: most };
-        section.reserve(most);
-        let brief = self.table.open_section(section, most);
-        if let Some(few) = self.table.draw_few(&mut self.gossip_draws, quota, hoped_for) {
-            few.drawn().iter().for_each(|&ix| self.table.tell(ix, section));
+        let mut fresh_nodes = known.saturating_sub(2);
+        let max_entries = (known / 10).max(3).min(fresh_nodes);
+        let mut quota = Quota { draws: 3 * max_entries, wanted: max_entries };
+        section.reserve(max_entries);
+        let brief = self.table.open_section(section, max_entries);
+        if let Some(few) = self.table.sample_small(&mut self.gossip_draws, quota, fresh_nodes) {
+            few.drawn().iter().for_each(|&ix| self.table.add_to_gossip(ix, section));
             return;
         }
-        memory.seen.reset(self.table.capacity());
-        memory.odd.clear();
-        let mut lottery = self.table.lottery(&mut self.gossip_draws);
-        if brief && most >= MANY {
-            lottery.draw_early(&mut section.brief, &mut quota, &mut memory.odd);
+        scratch.seen.reset(self.table.capacity());
+        scratch.slow.clear();
+        let mut lottery = self.table.sampler(&mut self.gossip_draws);
+        if brief && max_entries >= BULK_SAMPLE_THRESHOLD {
+            lottery.sample_bulk(&mut section.compact, &mut quota, &mut scratch.slow);
         }
         loop {
-            let drawn = match memory.odd.pop() {
+            let drawn = match scratch.slow.pop() {
                 Some(ix) => Some(ix),
-                None if brief => lottery.draw_plain(&mut section.brief, &mut quota),
+                None if brief => lottery.sample_fast_path(&mut section.compact, &mut quota),
                 None => lottery.draw_any(&mut quota),
             };
             let Some(ix) = drawn else { return };
             match self.table.suitability(ix) {
                 Suitability::Skipped => {}
                 Suitability::Useless => {
-                    hoped_for = hoped_for.saturating_sub(1);
-                    quota.wanted = most.min(hoped_for).saturating_sub(section.len());
+                    fresh_nodes = fresh_nodes.saturating_sub(1);
+                    quota.wanted = max_entries.min(fresh_nodes).saturating_sub(section.len());
                 }
-                Suitability::Usable if memory.seen.insert(ix) => {
-                    section.push(self.table.describe(ix));
+                Suitability::Usable if scratch.seen.insert(ix) => {
+                    section.push(self.table.gossip_entry(ix));
                     quota.wanted = quota.wanted.saturating_sub(1);
                 }
                 Suitability::Usable => {}
@@ -109,7 +109,7 @@ enum Suitability {
 impl Table {
     /// Classifies a sampled node that the fast path could not handle (§4.4).
     fn suitability(&self, ix: PeerIx) -> Suitability {
-        if self.is_fit(ix) {
+        if self.is_eligible(ix) {
             return Suitability::Usable;
         }
         match self.flags(ix).any(Flags::PASSED_OVER) {
@@ -132,7 +132,7 @@ impl Bus {
         let limit = ((ctx.cached_time + PONG_TOLERANCE).0 as u64 / 1_000) as u32;
         let mut rest = std::mem::take(&mut ctx.out.drawn.rest);
         rest.reserve(packet.gossip.len());
-        self.table.merge_briefs(&packet.gossip, limit, &mut rest);
+        self.table.merge_compact(&packet.gossip, limit, &mut rest);
         self.merge_entries(ctx, sender, &rest, limit);
         rest.clear();
         ctx.out.drawn.rest = rest;
@@ -153,7 +153,7 @@ impl Bus {
             let Some((gossip, behind)) = entries.split_first() else { return };
             entries = behind;
             match self.table.find(gossip.node) {
-                Some(ix) => self.merge_doubtful(ctx, sender, ix, gossip, limit),
+                Some(ix) => self.merge_suspect_entry(ctx, sender, ix, gossip, limit),
                 None if sender.is_some() => self.add_gossiped(ctx, gossip),
                 None => {}
             }
@@ -167,7 +167,7 @@ impl Bus {
 
     /// Merges an entry on the slow path, for a node that either side considers failing (§5.9.2).
     #[cold]
-    fn merge_doubtful(
+    fn merge_suspect_entry(
         &mut self,
         ctx: &mut BusCtx<'_>,
         sender: Option<PeerIx>,
@@ -188,7 +188,7 @@ impl Bus {
         }
         let idle = self.table.ping_sent(ix).is_never();
         if idle && self.failure_report_count(ctx, ix) == 0 && gossip.pong_received <= limit {
-            self.table.advance_pulse(ix, gossip.pong_received);
+            self.table.advance_pong(ix, gossip.pong_received);
         }
         if self.table.flags(ix).is_failing() && !gossip.flags.any(Flags::NOADDR) {
             self.try_other_address(ctx, ix, gossip);
@@ -197,15 +197,15 @@ impl Bus {
 
     /// Switches a failing node to the address at which the sender can reach it (§5.9.2).
     fn try_other_address(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, gossip: &Gossip) {
-        let mine = ctx.ids.endpoint(self.table.endpoint(ix));
-        let theirs = ctx.ids.endpoint(gossip.endpoint);
-        if (mine.ip, mine.port, mine.cport) != (theirs.ip, theirs.port, theirs.cport) {
+        let stored = ctx.ids.endpoint(self.table.endpoint(ix));
+        let gossiped = ctx.ids.endpoint(gossip.endpoint);
+        if (stored.ip, stored.port, stored.cport) != (gossiped.ip, gossiped.port, gossiped.cport) {
             self.close_link(ctx, ix);
             self.table.set_endpoint(ix, gossip.endpoint);
             self.table.clear_flags(ix, Flags::NOADDR);
-            let is_mine = !self.is_master() && self.my_master() == Some(ix);
-            if is_mine && self.rules.version.has(Rule::MovedMastersAreFollowed) {
-                ctx.decide(Decision::Follow(theirs));
+            let is_my_master = !self.is_master() && self.my_master() == Some(ix);
+            if is_my_master && self.rules.version.has(Rule::MovedMastersAreFollowed) {
+                ctx.decide(Decision::Follow(gossiped));
             }
         }
     }
@@ -218,7 +218,7 @@ impl Bus {
             return;
         }
         let now = ctx.now.millis();
-        if now < self.hearsay_ignored_until {
+        if now < self.gossip_adds_ignored_until {
             return;
         }
         let ix = self.table.insert(ctx.ids, gossip.node, gossip.flags, gossip.endpoint, now);
@@ -245,21 +245,21 @@ mod tests {
     use std::collections::BTreeSet;
 
     fn chosen(lab: &mut Lab, at: usize) -> Vec<PeerIx> {
-        let mut gossip = Section::default();
+        let mut gossip = GossipSection::default();
         lab.act(at, |node, ctx| node.bus.select_gossip(&mut ctx.out.drawn, &mut gossip));
         let table = &lab.node(at).bus.table;
         gossip.iter().filter_map(|entry| table.find(entry.node)).collect()
     }
 
     #[test]
-    fn two_nodes_have_nobody_to_speak_of_4_4() {
+    fn two_nodes_send_no_gossip_4_4() {
         let mut lab = Lab::formed(2, 0, 15_000);
         lab.run(300);
         assert!((0..50).all(|_| chosen(&mut lab, 0).is_empty()));
     }
 
     #[test]
-    fn three_nodes_speak_of_one_at_most_4_4() {
+    fn three_nodes_gossip_at_most_one_entry_4_4() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(300);
         let me = lab.node(0).bus.myself;
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tenth_is_spoken_of_but_three_at_least_4_4() {
+    fn gossip_covers_a_tenth_but_at_least_three_4_4() {
         for (nodes, wanted) in [(6, 3), (29, 3), (40, 4)] {
             let mut lab = Lab::formed(nodes, 0, 15_000);
             lab.run(300);
@@ -293,31 +293,31 @@ mod tests {
         let misses = (0..4_000).filter(|_| chosen(&mut lab, 0).is_empty()).count();
         let table = &lab.node(0).bus.table;
         let mut stream = sim_store::rng::Seed(1).stream(sim_store::rng::Purpose::Gossip, 9, 9);
-        let mut lottery = table.lottery(&mut stream);
+        let mut lottery = table.sampler(&mut stream);
         let draws = 40_000_u64;
-        let mine = (0..draws).filter(|_| lottery.draw() == me).count() as u64;
-        let expected = (4_000 * mine.pow(3) / draws.pow(3)) as usize;
+        let self_hits = (0..draws).filter(|_| lottery.draw() == me).count() as u64;
+        let expected = (4_000 * self_hits.pow(3) / draws.pow(3)) as usize;
         assert!(misses.abs_diff(expected) < 60, "{misses} of {expected}");
     }
 
     #[test]
-    fn who_is_unreachable_and_serves_nothing_is_not_spoken_of_4_4() {
+    fn disconnected_node_without_slots_is_not_gossiped_4_4() {
         let mut lab = Lab::formed(4, 0, 15_000);
         lab.run(300);
-        let (gone, lost, isolated) = (lab.peer(0, 1), lab.peer(0, 2), lab.peer(0, 3));
+        let (dead, lost, isolated) = (lab.peer(0, 1), lab.peer(0, 2), lab.peer(0, 3));
         lab.act(0, |node, ctx| {
-            node.bus.table.set_flags(gone, Flags::NOADDR);
+            node.bus.table.set_flags(dead, Flags::NOADDR);
             node.bus.close_link(ctx, isolated);
         });
-        let spoken_of: BTreeSet<PeerIx> = (0..100).flat_map(|_| chosen(&mut lab, 0)).collect();
-        assert_eq!(spoken_of, [lost, isolated].into(), "a slot owner should be gossiped even without a link");
+        let gossiped: BTreeSet<PeerIx> = (0..100).flat_map(|_| chosen(&mut lab, 0)).collect();
+        assert_eq!(gossiped, [lost, isolated].into(), "a slot owner should be gossiped even without a link");
         lab.node(0).bus.del_node_slots(isolated);
-        let spoken_of: BTreeSet<PeerIx> = (0..100).flat_map(|_| chosen(&mut lab, 0)).collect();
-        assert_eq!(spoken_of, [lost].into());
+        let gossiped: BTreeSet<PeerIx> = (0..100).flat_map(|_| chosen(&mut lab, 0)).collect();
+        assert_eq!(gossiped, [lost].into());
     }
 
     #[test]
-    fn who_fails_is_spoken_of_by_chance_and_who_is_suspected_always_4_4() {
+    fn fail_is_sampled_and_pfail_always_gossiped_4_4() {
         let mut lab = Lab::formed(8, 0, 15_000);
         lab.run(300);
         let (failing, suspected) = (lab.peer(0, 1), lab.peer(0, 2));
@@ -333,25 +333,25 @@ mod tests {
     }
 
     #[test]
-    fn times_are_told_in_whole_seconds_0_3_3() {
+    fn gossip_times_are_whole_seconds_0_3_3() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(300);
         let peer = lab.peer(0, 1);
         let table = &mut lab.node(0).bus.table;
         table.set_ping_sent(peer, Millis(7_999));
         table.set_pong_received(peer, Millis(5_001));
-        let gossip = table.describe(peer);
+        let gossip = table.gossip_entry(peer);
         assert_eq!((gossip.ping_sent, gossip.pong_received), (7, 5));
         assert_eq!(gossip.flags, Flags::MASTER);
     }
 
     /// Delivers gossip from node 1 to node 0 with a pong time for node 2, and returns the pong time
     /// that node 0 then stores.
-    fn tell(lab: &mut Lab, flags: Flags, second: i64) -> Millis {
+    fn gossip_pong(lab: &mut Lab, flags: Flags, second: i64) -> Millis {
         let mut ping = lab.message(1, MessageType::Ping);
         let entry = lab.gossip(2, flags);
         ping.gossip.push(Gossip { pong_received: second as u32, ..entry });
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         let peer = lab.peer(0, 2);
         lab.node(0).bus.table.pong_received(peer)
     }
@@ -369,37 +369,37 @@ mod tests {
     }
 
     #[test]
-    fn a_later_pong_counts_whoever_has_seen_it_5_9_2() {
+    fn gossip_advances_pong_time_5_9_2() {
         let (mut lab, _, now) = quiet();
-        assert_eq!(tell(&mut lab, Flags::MASTER, now - 5), Millis((now - 5) * 1_000));
-        assert_eq!(tell(&mut lab, Flags::MASTER, now - 9), Millis((now - 5) * 1_000), "the pong time should not go backwards");
-        assert_eq!(tell(&mut lab, Flags::MASTER, now), Millis(now * 1_000));
+        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now - 5), Millis((now - 5) * 1_000));
+        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now - 9), Millis((now - 5) * 1_000), "the pong time should not go backwards");
+        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now), Millis(now * 1_000));
     }
 
     #[test]
     fn a_pong_from_the_future_does_not_count_5_9_2() {
         let (mut lab, _, now) = quiet();
-        let before = tell(&mut lab, Flags::MASTER, 0);
-        assert_eq!(tell(&mut lab, Flags::MASTER, now + 1), before);
+        let before = gossip_pong(&mut lab, Flags::MASTER, 0);
+        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now + 1), before);
         lab.node(0).process.cached_time = Millis(now * 1_000 + 500);
-        assert_eq!(tell(&mut lab, Flags::MASTER, now + 1), Millis((now + 1) * 1_000));
+        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now + 1), Millis((now + 1) * 1_000));
     }
 
     #[test]
-    fn a_pong_does_not_count_while_a_ping_is_pending_or_somebody_doubts_5_9_2() {
+    fn pending_ping_or_report_blocks_gossiped_pong_5_9_2() {
         let (mut lab, peer, now) = quiet();
-        let before = tell(&mut lab, Flags::MASTER, 0);
-        assert_eq!(tell(&mut lab, Flags::MASTER | Flags::FAIL, now), before);
+        let before = gossip_pong(&mut lab, Flags::MASTER, 0);
+        assert_eq!(gossip_pong(&mut lab, Flags::MASTER | Flags::FAIL, now), before);
         let third = lab.node(0).bus.myself;
         lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, third, peer, true));
-        assert_eq!(tell(&mut lab, Flags::MASTER, now), before);
+        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now), before);
         lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, third, peer, false));
         lab.node(0).bus.table.set_ping_sent(peer, Millis(1));
-        assert_eq!(tell(&mut lab, Flags::MASTER, now), before);
+        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now), before);
     }
 
     #[test]
-    fn even_my_own_pong_comes_from_gossip_5_9_2() {
+    fn gossip_sets_own_pong_time_5_9_2() {
         let mut lab = Lab::formed(4, 0, 3_000);
         lab.run(6_000);
         let me = lab.node(0).bus.myself;
@@ -411,39 +411,39 @@ mod tests {
     fn an_unknown_node_is_added_as_it_is_described_5_9_3() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(400);
-        lab.forget_records();
+        lab.clear_records();
         let mut ping = lab.message(1, MessageType::Ping);
         let entry = lab.gossip(9, Flags::REPLICA | Flags::FAIL);
         ping.gossip.push(entry);
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         assert_eq!(lab.find(0, 9).map(|ix| lab.node(0).bus.table.flags(ix)), Some(entry.flags));
         assert!(lab.line(0, 9).contains(" 10.0.0.10:7000@17000 slave,fail - 0 0 0 disconnected"));
         assert!(lab.saves.is_empty(), "adding a gossiped node should not trigger a save");
     }
 
     #[test]
-    fn nobody_is_added_on_a_strangers_word_or_without_address_or_if_forgotten_5_9_3() {
+    fn untrusted_noaddr_and_blacklisted_nodes_are_not_added_5_9_3() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(400);
         let mut ping = lab.message(1, MessageType::Ping);
         let entry = lab.gossip(9, Flags::MASTER | Flags::NOADDR);
         ping.gossip.push(entry);
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         assert_eq!(lab.find(0, 9), None);
         ping.gossip = [Gossip { flags: Flags::MASTER, ..entry }].into_iter().collect();
         ping.sender = lab.ids.intern(id(8));
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         assert_eq!(lab.find(0, 9), None);
         ping.sender = lab.ids.intern(id(1));
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         let added = lab.peer(0, 9);
         lab.on_bus(0, |bus, ctx| bus.forget(ctx, added, ""));
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         assert_eq!(lab.find(0, 9), None);
     }
 
     #[test]
-    fn a_failing_node_is_tried_where_others_reach_it_5_9_2() {
+    fn failing_node_takes_gossiped_address_5_9_2() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(400);
         let peer = lab.peer(0, 2);
@@ -454,20 +454,20 @@ mod tests {
             entry.endpoint =
                 lab.ids.intern_endpoint(sim_store::id::Endpoint { port: 9_000, ..endpoint(2) });
             ping.gossip.push(entry);
-            lab.hear(0, 1, &ping);
+            lab.deliver(0, 1, &ping);
             assert_eq!(lab.line(0, 2).contains(":9000@17000 "), moves);
             assert_eq!(lab.node(0).bus.table.link(peer).is_none(), moves);
         }
     }
 
     #[test]
-    fn gossip_is_told_in_debug_lines_5_9_1() {
+    fn gossip_is_logged_at_debug_level_5_9_1() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(400);
         let mut ping = lab.message(1, MessageType::Ping);
         let entry = lab.gossip(2, Flags::MASTER);
         ping.gossip.push(entry);
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         assert!(lab.logged(0, &format!("GOSSIP {} 10.0.0.3:7000@17000 master", id(2))));
     }
 }

@@ -17,21 +17,21 @@ impl Bus {
     /// Starts a handshake with the node at `to`. Returns false if one is already in progress for
     /// the same IP, port and bus port (§3.8.1).
     pub fn start_handshake(&mut self, ctx: &mut Ctx<'_>, to: Endpoint) -> bool {
-        let under_way = self.table.census().handshakes > 0
+        let in_progress = self.table.counts().handshakes > 0
             && self.table.order().iter().any(|&ix| {
                 let known = ctx.ids.endpoint(self.table.endpoint(ix));
                 self.table.flags(ix).any(Flags::HANDSHAKE)
                     && (known.ip, known.port, known.cport) == (to.ip, to.port, to.cport)
             });
-        if !under_way {
-            let stranger = self.add_stranger(ctx, Flags::HANDSHAKE | Flags::MEET, to);
-            self.met.push(stranger);
+        if !in_progress {
+            let peer = self.add_handshake_node(ctx, Flags::HANDSHAKE | Flags::MEET, to);
+            self.meet_targets.push(peer);
         }
-        !under_way
+        !in_progress
     }
 
     /// Returns true if a message of this type from an unknown sender starts a handshake (§5.3.2).
-    pub(super) fn is_introduced(&self, by: MessageType) -> bool {
+    pub(super) fn starts_handshake(&self, by: MessageType) -> bool {
         match by {
             MessageType::Meet => !self.rules.defects.has(Defect::MeetingsAreOneSided),
             _ => self.rules.defects.has(Defect::PingsIntroduce),
@@ -41,11 +41,11 @@ impl Bus {
     /// Starts the reverse handshake after a MEET from an unknown node (§5.3.2).
     pub(super) fn meet_back(&mut self, ctx: &mut Ctx<'_>, at: Endpoint) -> PeerIx {
         self.todo.add(Todo::SAVE);
-        self.add_stranger(ctx, Flags::HANDSHAKE, at)
+        self.add_handshake_node(ctx, Flags::HANDSHAKE, at)
     }
 
     /// Adds a node under a random temporary ID, which is replaced when the handshake completes.
-    fn add_stranger(&mut self, ctx: &mut Ctx<'_>, flags: Flags, at: Endpoint) -> PeerIx {
+    fn add_handshake_node(&mut self, ctx: &mut Ctx<'_>, flags: Flags, at: Endpoint) -> PeerIx {
         let temporary = NodeId::random(&mut self.identity_draws);
         let node = ctx.ids.intern(temporary);
         let endpoint = ctx.ids.intern_endpoint(at);
@@ -56,20 +56,20 @@ impl Bus {
 
     /// Returns the number of `CLUSTER MEET` targets that have not replied yet.
     #[inline]
-    pub(crate) fn pending_meetings(&self) -> usize {
-        self.met.len()
+    pub(crate) fn pending_meets(&self) -> usize {
+        self.meet_targets.len()
     }
 
     /// Logs that `client` issued the pending `CLUSTER MEET` at `index`.
-    pub(crate) fn log_meeting(&self, ctx: &mut BusCtx<'_>, index: usize, client: &str) {
-        let at = ctx.ids.endpoint(self.table.endpoint(self.met[index]));
+    pub(crate) fn log_meet(&self, ctx: &mut BusCtx<'_>, index: usize, client: &str) {
+        let at = ctx.ids.endpoint(self.table.endpoint(self.meet_targets[index]));
         self.log(ctx, BusLine::MeetingBegins { at, client });
     }
 
     /// Completes a pending `CLUSTER MEET` once its target sends a packet under its real ID.
-    pub(super) fn end_meeting(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx) {
-        if let Some(place) = self.met.iter().position(|&met| met == sender) {
-            self.met.remove(place);
+    pub(super) fn complete_meet(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx) {
+        if let Some(index) = self.meet_targets.iter().position(|&met| met == sender) {
+            self.meet_targets.remove(index);
             let node = self.id_of(ctx.ids, sender);
             self.log(ctx, BusLine::MeetingEnds { node });
         }
@@ -77,7 +77,7 @@ impl Bus {
 
     /// Deletes nodes whose handshake has timed out (§3.8.7).
     pub(super) fn expire_handshakes(&mut self, ctx: &mut BusCtx<'_>) {
-        if self.table.census().handshakes == 0 {
+        if self.table.counts().handshakes == 0 {
             return;
         }
         let timeout = ctx.config.node_timeout.max(MIN_HANDSHAKE_TIMEOUT);
@@ -142,7 +142,7 @@ impl Bus {
         let node = self.id_of(ctx.ids, peer);
         let age = ctx.now.millis() - self.table.history(peer).ctime;
         let flags = self.table.flags(peer).0;
-        self.log(ctx, BusLine::OtherNodeAnswers { node, age, flags });
+        self.log(ctx, BusLine::SenderIdMismatch { node, age, flags });
         self.table.set_flags(peer, Flags::NOADDR);
         self.table.set_endpoint(peer, Ids::NOWHERE);
         self.close_link(ctx, peer);
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn meeting_twice_at_once_begins_one_handshake_3_8_1() {
+    fn duplicate_meet_starts_one_handshake_3_8_1() {
         let mut lab = Lab::alone(2);
         assert!(lab.act(0, |node, ctx| node.bus.start_handshake(ctx, endpoint(1))));
         assert!(!lab.act(0, |node, ctx| node.bus.start_handshake(ctx, endpoint(1))));
@@ -203,14 +203,14 @@ mod tests {
         meet(&mut lab, 0, 1);
         lab.run(250);
         assert_eq!(lab.node(0).bus.table.len(), 2);
-        assert_eq!(lab.node(0).bus.table.census().handshakes, 0);
+        assert_eq!(lab.node(0).bus.table.counts().handshakes, 0);
         let text =
             format!("Handshake: we already know node {}, updating the address if needed.", id(1));
         assert!(lab.logged(0, &text));
     }
 
     #[test]
-    fn meeting_myself_comes_to_nothing_9_2_4() {
+    fn meeting_myself_is_a_no_op_9_2_4() {
         let mut lab = Lab::alone(1);
         meet(&mut lab, 0, 0);
         lab.run(250);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn a_handshake_that_nobody_answers_ends_silently_3_8_7() {
+    fn unanswered_handshake_expires_silently_3_8_7() {
         let mut lab = Lab::alone(1);
         let nowhere = Endpoint { cport: 9, ..endpoint(7) };
         lab.act(0, |node, ctx| node.bus.start_handshake(ctx, nowhere));
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn i_do_not_forget_myself_whatever_flags_my_file_gives_me_3_8_7() {
+    fn myself_never_expires_as_handshake_3_8_7() {
         let mut lab = Lab::alone(1);
         let me = lab.peer(0, 0);
         lab.node(0).bus.table.set_flags(me, Flags::HANDSHAKE);
@@ -259,8 +259,8 @@ mod tests {
         let mut kinds = Vec::new();
         for _ in 0..2 {
             lab.run(100);
-            let stranger = lab.handshakes(0)[0];
-            let end = lab.outbound(0, stranger, 1);
+            let peer = lab.handshakes(0)[0];
+            let end = lab.outbound(0, peer, 1);
             lab.sent.clear();
             lab.input(0, Input::LinkUp(end));
             kinds.extend(lab.sent.iter().map(|sent| sent.packet.kind));
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn an_impostor_makes_a_node_lose_its_address_5_5_4() {
+    fn mismatched_sender_id_sets_noaddr_5_5_4() {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(2_000);
         let peer = lab.peer(0, 1);
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn who_lost_its_address_is_found_again_when_it_pings_5_6_2() {
+    fn ping_restores_address_of_noaddr_node_5_6_2() {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(2_000);
         let peer = lab.peer(0, 1);
@@ -295,32 +295,32 @@ mod tests {
     }
 
     #[test]
-    fn a_new_record_knows_nothing_but_flags_and_address_2_1() {
+    fn new_node_has_only_flags_and_address_2_1() {
         let mut lab = Lab::alone(1);
         let now = lab.now.millis();
         lab.act(0, |node, ctx| node.bus.start_handshake(ctx, endpoint(1)));
-        let stranger = lab.handshakes(0)[0];
+        let ix = lab.handshakes(0)[0];
         let table = &lab.node(0).bus.table;
-        assert_eq!(table.flags(stranger), Flags::HANDSHAKE | Flags::MEET);
-        let peer = table.peer(stranger);
+        assert_eq!(table.flags(ix), Flags::HANDSHAKE | Flags::MEET);
+        let peer = table.peer(ix);
         assert_eq!((peer.config_epoch, peer.repl_offset), (Epoch(0), 0));
         assert_eq!((peer.slot_count, peer.replica_of()), (0, None));
-        assert!(table.ping_sent(stranger).is_never() && peer.data_received.is_never());
-        assert!(table.pong_received(stranger).is_never());
-        assert_eq!(table.link(stranger), None);
-        let history = table.history(stranger);
+        assert!(table.ping_sent(ix).is_never() && peer.data_received.is_never());
+        assert!(table.pong_received(ix).is_never());
+        assert_eq!(table.link(ix), None);
+        let history = table.history(ix);
         assert_eq!(history.ctime, now);
         for time in [history.fail_time, history.voted_time, history.orphaned_time] {
             assert!(time.is_never());
         }
-        assert!(table.replicas(stranger).is_empty() && table.fail_reports(stranger).is_empty());
+        assert!(table.replicas(ix).is_empty() && table.fail_reports(ix).is_empty());
     }
 
     #[test]
-    fn the_next_cron_dials_whom_i_shall_meet_and_says_so_first_3_8_2() {
+    fn next_cron_connects_and_sends_meet_3_8_2() {
         let mut lab = Lab::alone(2);
         lab.run(50);
-        lab.forget_records();
+        lab.clear_records();
         meet(&mut lab, 0, 1);
         assert_eq!(lab.count(0, 1, MessageType::Meet), 0, "MEET should not be sent before the cron runs");
         lab.run(101);
@@ -329,29 +329,29 @@ mod tests {
     }
 
     #[test]
-    fn who_was_met_dials_back_and_learns_the_name_by_the_answer_to_its_ping_3_8_5() {
+    fn meet_receiver_connects_back_and_learns_id_3_8_5() {
         let mut lab = Lab::alone(2);
         meet(&mut lab, 0, 1);
         lab.run_until(200, |lab| lab.count(0, 1, MessageType::Meet) == 1);
         assert_eq!(lab.find(1, 0), None, "the node should still have a temporary ID");
         assert_eq!(lab.handshakes(1).len(), 1);
         lab.run_until(101, |lab| lab.find(1, 0).is_some());
-        let said = lab.sent.iter().filter(|sent| (sent.from, sent.to) == (1, 0));
-        let kinds: Vec<MessageType> = said.map(|sent| sent.packet.kind).collect();
+        let packets = lab.sent.iter().filter(|sent| (sent.from, sent.to) == (1, 0));
+        let kinds: Vec<MessageType> = packets.map(|sent| sent.packet.kind).collect();
         assert_eq!(kinds[..2], [MessageType::Pong, MessageType::Ping]);
         assert!(lab.logged(1, &format!("Handshake with node {} completed.", id(0))));
     }
 
     #[test]
-    fn who_is_learned_by_gossip_is_pinged_under_its_own_name_3_8_8() {
+    fn gossiped_node_skips_handshake_3_8_8() {
         let mut lab = Lab::alone(3);
         meet(&mut lab, 0, 1);
         meet(&mut lab, 1, 2);
         lab.run_until(5_000, |lab| lab.find(0, 2).is_some() && lab.find(2, 0).is_some());
         lab.run(200);
         for (one, other) in [(0, 2), (2, 0)] {
-            let said = lab.sent.iter().filter(|sent| (sent.from, sent.to) == (one, other));
-            let kinds: Vec<MessageType> = said.map(|sent| sent.packet.kind).collect();
+            let packets = lab.sent.iter().filter(|sent| (sent.from, sent.to) == (one, other));
+            let kinds: Vec<MessageType> = packets.map(|sent| sent.packet.kind).collect();
             assert!(kinds.contains(&MessageType::Ping) && !kinds.contains(&MessageType::Meet));
             let completed = format!("Handshake with node {} completed.", id(other));
             assert!(!lab.logged(one, &completed));

@@ -8,7 +8,7 @@ use crate::bus::{Bus, Todo};
 use crate::config::Config;
 use crate::table::PeerIx;
 use crate::wire::packet::Packet;
-use crate::wire::section::GivenNames;
+use crate::wire::section::AnnouncedNames;
 use sim_store::id::{Ids, NodeId, NodeIx};
 use sim_store::rules::Since;
 
@@ -16,10 +16,10 @@ const HAS_HOST_NAMES: Since = Since::redis(7, 0);
 
 /// The announced names of each node. Nodes without names have no entry.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct HostNames(BTreeMap<NodeIx, Arc<GivenNames>>);
+pub(crate) struct HostNames(BTreeMap<NodeIx, Arc<AnnouncedNames>>);
 
 impl Bus {
-    pub(super) fn names_of(&self, ix: PeerIx) -> Option<&Arc<GivenNames>> {
+    pub(super) fn names_of(&self, ix: PeerIx) -> Option<&Arc<AnnouncedNames>> {
         self.host_names.0.get(&self.table.node(ix))
     }
 
@@ -31,7 +31,7 @@ impl Bus {
         !self.host_names.0.is_empty()
     }
 
-    fn set_names(&mut self, ix: PeerIx, names: Option<&Arc<GivenNames>>) {
+    fn set_names(&mut self, ix: PeerIx, names: Option<&Arc<AnnouncedNames>>) {
         if self.names_of(ix) == names {
             return;
         }
@@ -53,13 +53,13 @@ impl Bus {
             None => host.is_empty() && human.is_empty(),
         };
         if !is_same {
-            let names = GivenNames::configured(config).map(Arc::new);
+            let names = AnnouncedNames::configured(config).map(Arc::new);
             self.set_names(self.myself, names.as_ref());
         }
     }
 
     /// Loads the names of known nodes, if this release supports hostnames.
-    pub(crate) fn know_names(&mut self, ids: &mut Ids, names: Vec<(NodeId, Arc<GivenNames>)>) {
+    pub(crate) fn load_names(&mut self, ids: &mut Ids, names: Vec<(NodeId, Arc<AnnouncedNames>)>) {
         if HAS_HOST_NAMES.is_in(self.rules.version.release()) {
             let names = names.into_iter().map(|(id, names)| (ids.intern(id), names));
             self.host_names.0.extend(names);
@@ -73,25 +73,25 @@ fn configured(config: &Config) -> (&str, &str) {
     (given("cluster-announce-hostname"), given("cluster-announce-human-nodename"))
 }
 
-impl GivenNames {
+impl AnnouncedNames {
     /// Returns the configured names, or `None` if neither is set.
-    pub fn configured(config: &Config) -> Option<GivenNames> {
-        GivenNames::some(configured(config))
+    pub fn configured(config: &Config) -> Option<AnnouncedNames> {
+        AnnouncedNames::some(configured(config))
     }
 
-    fn some((host, human): (&str, &str)) -> Option<GivenNames> {
+    fn some((host, human): (&str, &str)) -> Option<AnnouncedNames> {
         let is_named = !(host.is_empty() && human.is_empty());
-        is_named.then(|| GivenNames { host: host.to_owned(), human: human.to_owned() })
+        is_named.then(|| AnnouncedNames { host: host.to_owned(), human: human.to_owned() })
     }
 
     /// Parses the names that follow each node's address in a `nodes.conf`.
-    pub(crate) fn in_nodes_conf(text: &str) -> Vec<(NodeId, Arc<GivenNames>)> {
+    pub(crate) fn in_nodes_conf(text: &str) -> Vec<(NodeId, Arc<AnnouncedNames>)> {
         let names = text.lines().filter_map(|line| {
             let (id, rest) = line.split_once(' ')?;
             let mut fields = rest.split(' ').next()?.split(',').skip(1);
             let host = fields.next()?;
             let human = fields.find_map(|field| field.strip_prefix("nodename="));
-            let names = GivenNames::some((host, human.unwrap_or_default()))?;
+            let names = AnnouncedNames::some((host, human.unwrap_or_default()))?;
             Some((id.parse().ok()?, Arc::new(names)))
         });
         names.collect()
@@ -120,7 +120,7 @@ mod tests {
     /// Returns three masters running `version`, of which node 1 announces both names.
     fn named(version: &str) -> Lab {
         let mut lab = Lab::formed(3, 0, 3_000);
-        lab.follow_version(Version::named(version).unwrap());
+        lab.set_version(Version::named(version).unwrap());
         lab.ask(1, "CONFIG SET cluster-announce-hostname b.example");
         lab.ask(1, "CONFIG SET cluster-announce-human-nodename bert");
         lab.run(4_000);
@@ -128,15 +128,15 @@ mod tests {
     }
 
     #[test]
-    fn a_host_name_reaches_all_nodes_and_stands_behind_the_address() {
+    fn hostname_propagates_to_all_listings() {
         let mut lab = named("redis-8.2");
         for node in 0..3 {
             let line = lab.line(node, 1);
             assert!(line.contains(" 10.0.0.2:7000@17000,b.example "), "{line}");
             assert!(!lab.line(node, 2).contains("17000,"), "node 2 has no hostname");
         }
-        let taken_back = args(["CONFIG", "SET", "cluster-announce-hostname", ""]);
-        assert_eq!(lab.ask_as(1, CLIENT, taken_back), Reply::ok());
+        let unset = args(["CONFIG", "SET", "cluster-announce-hostname", ""]);
+        assert_eq!(lab.ask_as(1, CLIENT, unset), Reply::ok());
         lab.run(4_000);
         assert!(!lab.line(0, 1).contains("17000,"), "the hostname should have been removed");
     }
@@ -146,7 +146,7 @@ mod tests {
         for version in ["redis-7.0", "redis-8.2", "valkey-9.1"] {
             let mut lab = named(version);
             lab.act(0, |node, ctx| node.bus.save_config(ctx, false));
-            let names = GivenNames::in_nodes_conf(lab.saved[0].as_ref().unwrap());
+            let names = AnnouncedNames::in_nodes_conf(lab.saved[0].as_ref().unwrap());
             let names: Vec<&str> = names.iter().map(|(_, names)| names.host.as_str()).collect();
             assert_eq!(names, ["b.example"], "{version}");
         }
@@ -155,13 +155,13 @@ mod tests {
     #[test]
     fn clients_are_sent_to_the_preferred_kind_of_endpoint() {
         let mut lab = named("redis-7.0");
-        let mut said = |kind: &str, key: &str| {
+        let mut redirect = |kind: &str, key: &str| {
             lab.ask(0, &format!("CONFIG SET cluster-preferred-endpoint-type {kind}"));
             lab.ask(0, &format!("GET {key}")).error().unwrap().to_owned()
         };
-        assert_eq!(said("ip", "x"), "MOVED 16287 10.0.0.3:7000");
-        assert_eq!(said("hostname", "x"), "MOVED 16287 ?:7000");
-        assert_eq!(said("unknown-endpoint", "x"), "MOVED 16287 :7000");
-        assert_eq!(said("hostname", "c"), "MOVED 7365 b.example:7000");
+        assert_eq!(redirect("ip", "x"), "MOVED 16287 10.0.0.3:7000");
+        assert_eq!(redirect("hostname", "x"), "MOVED 16287 ?:7000");
+        assert_eq!(redirect("unknown-endpoint", "x"), "MOVED 16287 :7000");
+        assert_eq!(redirect("hostname", "c"), "MOVED 7365 b.example:7000");
     }
 }

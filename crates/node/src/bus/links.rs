@@ -24,10 +24,10 @@ impl Bus {
     /// Starts connecting to every node that has no outbound link (§3.1).
     pub(super) fn connect_missing(&mut self, ctx: &mut BusCtx<'_>) {
         let mut from = 0;
-        for _ in 0..self.table.census().unlinked {
-            let Some(place) = self.table.next_unlinked(from) else { return };
-            self.connect(ctx, self.table.at(place));
-            from = place + 1;
+        for _ in 0..self.table.counts().unlinked {
+            let Some(index) = self.table.next_unlinked(from) else { return };
+            self.connect(ctx, self.table.at(index));
+            from = index + 1;
         }
     }
 
@@ -104,7 +104,7 @@ mod tests {
     use sim_store::id::{Endpoint, Ids};
 
     #[test]
-    fn a_link_counts_as_soon_as_it_is_dialled_3_1_3() {
+    fn link_exists_while_connecting_3_1_3() {
         let mut lab = Lab::formed(2, 0, 3_000);
         lab.isolate(0);
         assert!(lab.line(0, 1).contains(" disconnected "));
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_address_counts_as_pinged_3_1_2() {
+    fn missing_address_counts_as_pending_ping_3_1_2() {
         let mut lab = Lab::formed(2, 0, 3_000);
         let peer = lab.peer(0, 1);
         lab.node(0).bus.table.set_endpoint(peer, Ids::NOWHERE);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_ping_stays_the_pending_one_3_2() {
+    fn reconnect_keeps_old_ping_time_3_2() {
         let mut lab = Lab::formed(2, 0, 3_000);
         lab.isolate(0);
         lab.run(101);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_a_link_is_dialled_at_its_bus_port_3_1_1() {
+    fn connect_uses_bus_port_3_1_1() {
         let mut lab = Lab::formed(2, 0, 3_000);
         let peer = lab.peer(0, 1);
         let elsewhere = lab.ids.intern_endpoint(Endpoint { cport: 4, ..endpoint(1) });

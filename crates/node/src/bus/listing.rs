@@ -15,7 +15,7 @@ use crate::bus::slots::SlotMap;
 use crate::table::{Listed, PeerIx};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
-use crate::wire::section::GivenNames;
+use crate::wire::section::AnnouncedNames;
 use sim_store::id::{Ids, NodeId};
 use sim_store::slot::Slot;
 use sim_store::text::push_number;
@@ -36,7 +36,7 @@ pub(crate) struct Listing {
     /// Shard IDs indexed by `PeerIx`. Empty if the output does not show them.
     shards: Vec<NodeId>,
     /// Announced names indexed by `PeerIx`. Empty if no node has a name.
-    names: Vec<Option<Arc<GivenNames>>>,
+    names: Vec<Option<Arc<AnnouncedNames>>>,
 }
 
 /// The frequently changing fields of a node's line.
@@ -65,8 +65,8 @@ impl Index {
 
     fn runs_of(&self, ix: PeerIx) -> impl Iterator<Item = (Slot, Slot)> {
         let first = self.runs.partition_point(|&(owner, ..)| owner < ix);
-        let its = self.runs[first..].iter().take_while(move |&&(owner, ..)| owner == ix);
-        its.map(|&(_, first, last)| (first, last))
+        let owned = self.runs[first..].iter().take_while(move |&&(owner, ..)| owner == ix);
+        owned.map(|&(_, first, last)| (first, last))
     }
 }
 
@@ -233,7 +233,7 @@ mod tests {
     use sim_store::text::written;
 
     #[test]
-    fn addresses_are_spelled_as_everywhere_else_10_2() {
+    fn write_ip_matches_display_10_2() {
         for text in ["0.0.0.0", "127.0.0.1", "10.20.255.9", "::1", "2001:db8::7"] {
             assert_eq!(written(|out| write_ip(out, text.parse().unwrap())), text);
         }

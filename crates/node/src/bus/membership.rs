@@ -15,10 +15,10 @@ impl Bus {
         self.slots.migrating.retain(|_, to| *to != ix);
         self.slots.importing.retain(|_, from| *from != ix);
         self.imported.retain(|_, (from, _)| *from != ix);
-        self.taken_from = self.taken_from.filter(|from| *from != ix);
+        self.takeover_target = self.takeover_target.filter(|from| *from != ix);
         self.del_node_slots(ix);
-        for place in 0..self.table.len() {
-            let other = self.table.at(place);
+        for index in 0..self.table.len() {
+            let other = self.table.at(index);
             self.remove_report(ctx, other, ix);
         }
         for replica in self.table.take_replicas(ix) {
@@ -28,7 +28,7 @@ impl Bus {
             self.remove_replica(master, ix);
         }
         self.set_shard(ix, None);
-        self.met.retain(|met| *met != ix);
+        self.meet_targets.retain(|met| *met != ix);
         self.introductions.forget(ix);
         self.forget_sibling(ix);
         self.close_link(ctx, ix);
@@ -90,15 +90,15 @@ impl Bus {
 
     /// Forgets the nodes listed in a packet's forgotten-node extensions, except for this node and
     /// its master.
-    pub(super) fn forget_as_told(&mut self, ctx: &mut BusCtx<'_>, packet: &Packet) {
-        for &(node, rest) in &packet.gossip.extensions.forgotten {
+    pub(super) fn apply_forgotten_nodes(&mut self, ctx: &mut BusCtx<'_>, packet: &Packet) {
+        for &(node, ttl) in &packet.gossip.extensions.forgotten {
             let Some(ix) = self.table.find(node) else { continue };
             let stays = self.rules.version.has(Rule::OwnersAreNotForgotten)
                 && (self.owns_slots(ix) || self.may_win(ctx, ix));
             if ix == self.myself || self.my_master() == Some(ix) || stays {
                 continue;
             }
-            self.blacklist_add(node, ctx.now.secs() + rest, ctx.cached_time.secs());
+            self.blacklist_add(node, ctx.now.secs() + ttl, ctx.cached_time.secs());
             self.remove_node(ctx, ix);
             self.todo.add(Todo::UPDATE | Todo::SAVE);
         }
@@ -142,13 +142,13 @@ mod tests {
     fn nothing_points_to_a_deleted_node_2_5() {
         let mut lab = Lab::formed(3, 3, 3_000);
         lab.run(500);
-        let (gone, replica, other) = (lab.peer(0, 1), lab.peer(0, 4), lab.peer(0, 2));
-        let link = lab.node(0).bus.table.link(gone).unwrap();
+        let (forgotten, replica, other) = (lab.peer(0, 1), lab.peer(0, 4), lab.peer(0, 2));
+        let link = lab.node(0).bus.table.link(forgotten).unwrap();
         lab.act(0, |node, ctx| {
-            node.bus.slots.migrating.insert(slot(3), gone);
-            node.bus.slots.importing.insert(slot(4), gone);
-            node.with_bus(ctx, |bus, ctx| bus.update_failure_report(ctx, gone, other, true));
-            node.bus.remove_node(ctx, gone);
+            node.bus.slots.migrating.insert(slot(3), forgotten);
+            node.bus.slots.importing.insert(slot(4), forgotten);
+            node.with_bus(ctx, |bus, ctx| bus.update_failure_report(ctx, forgotten, other, true));
+            node.bus.remove_node(ctx, forgotten);
             let closes =
                 |effect: &Effect| matches!(effect, Effect::Close(closed) if *closed == link);
             assert!(ctx.out.effects.iter().any(closes));
@@ -173,34 +173,34 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_node_no_longer_wants_my_place_2_5() {
+    fn deleting_replica_clears_manual_failover_2_5() {
         let mut lab = Lab::formed(2, 1, 3_000);
         lab.run(4_000);
         lab.cut.insert((0, 2));
         lab.ask(2, "CLUSTER FAILOVER");
         let replica = lab.peer(0, 2);
-        assert_eq!(lab.node(0).bus.successor(), Some(replica));
+        assert_eq!(lab.node(0).bus.manual_failover_replica(), Some(replica));
         lab.act(0, |node, ctx| node.bus.remove_node(ctx, replica));
-        assert_eq!(lab.node(0).bus.successor(), None);
+        assert_eq!(lab.node(0).bus.manual_failover_replica(), None);
     }
 
     #[test]
     fn a_forgotten_node_stays_away_for_a_minute_2_9() {
         let mut lab = Lab::formed(4, 0, 3_000);
         lab.run(1_000);
-        let gone = lab.peer(0, 1);
-        lab.on_bus(0, |bus, ctx| bus.forget(ctx, gone, ""));
+        let forgotten = lab.peer(0, 1);
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, forgotten, ""));
         let back = lab.run_until(70_000, |lab| lab.find(0, 1).is_some());
         assert!((60_000..64_000).contains(&back), "{back} ms");
     }
 
     #[test]
-    fn a_forgotten_node_that_is_not_kept_out_is_back_soon_2_9() {
+    fn defect_lets_forgotten_node_return_2_9() {
         let mut lab = Lab::formed(4, 0, 3_000);
         lab.run(1_000);
-        lab.mislead([Defect::ForgottenNodesReturn]);
-        let gone = lab.peer(0, 1);
-        lab.on_bus(0, |bus, ctx| bus.forget(ctx, gone, ""));
+        lab.inject_defects([Defect::ForgottenNodesReturn]);
+        let forgotten = lab.peer(0, 1);
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, forgotten, ""));
         assert_eq!(lab.find(0, 1), None);
         lab.run_until(4_000, |lab| lab.find(0, 1).is_some());
     }
@@ -209,9 +209,9 @@ mod tests {
     fn forgetting_is_saved_9_17() {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(300);
-        lab.forget_records();
-        let gone = lab.peer(0, 1);
-        lab.on_bus(0, |bus, ctx| bus.forget(ctx, gone, ""));
+        lab.clear_records();
+        let forgotten = lab.peer(0, 1);
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, forgotten, ""));
         assert_eq!(lab.saves, [(0, false)]);
         assert_eq!(lab.saved[0].as_ref().unwrap().lines().count(), 3);
     }
@@ -220,10 +220,10 @@ mod tests {
     fn forgetting_is_synced_if_restarted_nodes_add_none() {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(300);
-        lab.forget_records();
-        let (gone, version) = (lab.peer(0, 1), Version::default());
+        lab.clear_records();
+        let (forgotten, version) = (lab.peer(0, 1), Version::default());
         lab.node(0).bus.rules.version = version.with(Rule::RestartedNodesAddNone);
-        lab.on_bus(0, |bus, ctx| bus.forget(ctx, gone, ""));
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, forgotten, ""));
         assert_eq!(lab.saves, [(0, true)]);
     }
 }

@@ -10,20 +10,20 @@ use sim_store::time::Millis;
 
 /// A summary of the replica counts of all masters (§7.4.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct Spares {
+struct ReplicaCounts {
     /// The number of masters with slots that have lost all their replicas.
     orphaned: u32,
     /// The highest number of working replicas of any master (`max_slaves`).
-    most: usize,
+    max_replicas: usize,
     /// The number of working replicas of this node's master (`this_slaves`).
-    mine: usize,
+    own_master_replicas: usize,
 }
 
 /// Cached replica counts, keyed by the table's topology counter and this node's master.
 #[derive(Debug, Clone, Default)]
-pub struct Survey {
-    of: Option<(u64, Option<PeerIx>)>,
-    spares: Spares,
+pub struct ReplicaCountCache {
+    key: Option<(u64, Option<PeerIx>)>,
+    counts: ReplicaCounts,
 }
 
 impl Bus {
@@ -33,17 +33,17 @@ impl Bus {
     }
 
     /// Returns the replica counts, recomputing them only after a topology change.
-    fn spares(&mut self) -> Spares {
+    fn replica_counts(&mut self) -> ReplicaCounts {
         let of = Some((self.table.topology(), self.my_master()));
-        if self.survey.of != of {
-            self.survey = Survey { of, spares: self.count_spares() };
+        if self.survey.key != of {
+            self.survey = ReplicaCountCache { key: of, counts: self.count_replicas() };
         }
-        debug_assert_eq!(self.survey.spares, self.count_spares());
-        self.survey.spares
+        debug_assert_eq!(self.survey.counts, self.count_replicas());
+        self.survey.counts
     }
 
-    fn count_spares(&self) -> Spares {
-        let mut spares = Spares::default();
+    fn count_replicas(&self) -> ReplicaCounts {
+        let mut spares = ReplicaCounts::default();
         let ignored = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE;
         for &ix in self.table.order() {
             let flags = self.table.flags(ix);
@@ -55,9 +55,9 @@ impl Bus {
             if working == 0 && serves && flags.any(Flags::MIGRATE_TO) {
                 spares.orphaned += 1;
             }
-            spares.most = spares.most.max(working);
+            spares.max_replicas = spares.max_replicas.max(working);
             if self.my_master() == Some(ix) {
-                spares.mine = working;
+                spares.own_master_replicas = working;
             }
         }
         spares
@@ -65,14 +65,14 @@ impl Bus {
 
     /// Attempts a replica migration if this replica is a candidate (§7.7).
     pub(super) fn consider_migration(&mut self, ctx: &mut BusCtx<'_>) {
-        if self.is_needed_elsewhere(ctx.config) {
-            let most = self.spares().most;
+        if self.is_migration_candidate(ctx.config) {
+            let most = self.replica_counts().max_replicas;
             self.migration_step(ctx, most);
         }
     }
 
     /// Returns true if some master is orphaned and this node's master has the most replicas.
-    pub(super) fn is_needed_elsewhere(&mut self, config: &Config) -> bool {
+    pub(super) fn is_migration_candidate(&mut self, config: &Config) -> bool {
         // Migration needs at least two working replicas here. Checking that first saves most
         // clusters a scan of all masters.
         let working = |master| self.working_replicas(master, Flags::FAIL);
@@ -80,8 +80,8 @@ impl Bus {
         if !config.allow_replica_migration || !can_be_spared {
             return false;
         }
-        let spares = self.spares();
-        spares.orphaned > 0 && spares.most >= 2 && spares.mine == spares.most
+        let spares = self.replica_counts();
+        spares.orphaned > 0 && spares.max_replicas >= 2 && spares.own_master_replicas == spares.max_replicas
     }
 
     /// Migrates to an orphaned master if this replica is first in line
@@ -95,17 +95,17 @@ impl Bus {
             return;
         }
         let (target, before) = self.find_target(ctx, most);
-        let turns_pass = self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
-        let Some(target) = target.filter(|_| before == 0 || turns_pass) else { return };
+        let skips_dead_replicas = self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
+        let Some(target) = target.filter(|_| before == 0 || skips_dead_replicas) else { return };
         // A connection still looks alive early in a partition. With `disconnected-replicas-stay`,
         // the wait is therefore measured up to the last packet from the master.
-        let heard = self.table.peer(master).data_received;
-        let now = if is_cautious { heard } else { ctx.now.millis() };
+        let last_packet = self.table.peer(master).data_received;
+        let now = if is_cautious { last_packet } else { ctx.now.millis() };
         let orphaned_for = now - self.table.history(target).orphaned_time;
         // An earlier candidate may be alive but unaware of the orphan. Each later candidate waits
         // one more node timeout, which is long enough to learn of a migration (§7.4.3).
-        let patience = ctx.config.timing().migration_patience();
-        if orphaned_for > patience + ctx.config.node_timeout.times(before) {
+        let delay = ctx.config.timing().replica_migration_delay();
+        if orphaned_for > delay + ctx.config.node_timeout.times(before) {
             self.log(ctx, BusLine::Migrating { to: self.id_of(ctx.ids, target) });
             let (from, to) = (self.table.node(master), self.table.node(target));
             ctx.out.notice(Notice::Migrated { from, to });
@@ -121,9 +121,9 @@ impl Bus {
         let now = ctx.now.millis();
         let mut target = None;
         let mut before = 0;
-        let mine = ctx.ids.id(self.table.node(self.myself));
-        for place in 0..self.table.len() {
-            let ix = self.table.at(place);
+        let my_id = ctx.ids.id(self.table.node(self.myself));
+        for index in 0..self.table.len() {
+            let ix = self.table.at(index);
             let flags = self.table.flags(ix);
             let mut orphan =
                 !flags.any(Flags::REPLICA | Flags::FAIL) && flags.any(Flags::MIGRATE_TO);
@@ -141,7 +141,7 @@ impl Bus {
                 let may_be_dead = !self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
                 let may_go = |ix: &PeerIx| may_be_dead || !self.table.flags(*ix).is_failing();
                 let replicas = self.table.replicas(ix).iter().copied().filter(may_go);
-                let is_first = |&ix: &PeerIx| ctx.ids.id(self.table.node(ix)) < mine;
+                let is_first = |&ix: &PeerIx| ctx.ids.id(self.table.node(ix)) < my_id;
                 before += replicas.filter(is_first).count() as i64;
             }
         }
@@ -157,7 +157,7 @@ mod tests {
 
     /// Returns a converged cluster in which master 0 has replicas 3 and 6, master 1 has 4 and 7,
     /// and master 2 has 5.
-    fn calm() -> Lab {
+    fn converged() -> Lab {
         let mut lab = Lab::formed(3, 5, 1_000);
         lab.run(4_000);
         lab
@@ -169,12 +169,12 @@ mod tests {
     }
 
     #[test]
-    fn the_smallest_id_of_the_richest_masters_goes_to_the_orphan_after_5_s_8_7() {
-        let mut lab = calm();
+    fn smallest_id_migrates_to_orphan_after_5_s_8_7() {
+        let mut lab = converged();
         lab.kill(5);
         lab.run_until(4_000, |lab| {
-            let gone = lab.peer(3, 5);
-            lab.node(3).bus.table.flags(gone).any(Flags::FAIL)
+            let dead = lab.peer(3, 5);
+            lab.node(3).bus.table.flags(dead).any(Flags::FAIL)
         });
         let failed = lab.now.millis();
         lab.run_until(6_000, |lab| !migrated(lab).is_empty());
@@ -190,8 +190,8 @@ mod tests {
     }
 
     #[test]
-    fn nobody_goes_if_too_few_would_stay_8_7_1() {
-        let mut lab = calm();
+    fn migration_barrier_prevents_migration_8_7_1() {
+        let mut lab = converged();
         for node in [3, 4, 6, 7] {
             lab.node(node).config.migration_barrier = 2;
         }
@@ -201,8 +201,8 @@ mod tests {
     }
 
     #[test]
-    fn nobody_goes_if_it_is_not_allowed_7_7() {
-        let mut lab = calm();
+    fn config_disables_migration_7_7() {
+        let mut lab = converged();
         for node in [3, 4, 6, 7] {
             lab.node(node).config.allow_replica_migration = false;
         }
@@ -213,14 +213,14 @@ mod tests {
 
     #[test]
     fn a_dead_replica_with_a_smaller_id_blocks_the_migration_15_24() {
-        let mut lab = calm();
+        let mut lab = converged();
         lab.kill(5);
         lab.kill(3);
         lab.run(12_000);
         assert_eq!(migrated(&lab), [4], "master 1 has the most replicas");
 
         // Repeat, but with the dead node 3 also listed as a replica of master 1.
-        let mut lab = calm();
+        let mut lab = converged();
         lab.kill(5);
         lab.kill(3);
         lab.run(3_000);
@@ -233,13 +233,13 @@ mod tests {
     }
 
     #[test]
-    fn the_next_replica_goes_if_the_first_one_does_not_know_that_it_is_needed() {
+    fn next_replica_migrates_if_first_is_unaware() {
         for (rules, expected) in [
             (Version::default(), &[][..]),
             (Version::default().with(Rule::DeadReplicasDoNotMigrate), &[4]),
         ] {
-            let mut lab = calm();
-            lab.follow_version(rules);
+            let mut lab = converged();
+            lab.set_version(rules);
             let orphan = lab.peer(3, 2);
             lab.kill(5);
             for _ in 0..150 {
@@ -251,23 +251,23 @@ mod tests {
     }
 
     #[test]
-    fn the_clock_of_an_orphan_may_be_left_over_from_an_earlier_time_15_24() {
-        let mut lab = calm();
+    fn stale_orphaned_time_skips_delay_15_24() {
+        let mut lab = converged();
         let orphan = lab.peer(3, 2);
         let long_ago = lab.now.millis() - Millis(60_000);
         lab.node(3).bus.table.history_mut(orphan).orphaned_time = long_ago;
         lab.kill(5);
         lab.run_until(4_000, |lab| {
-            let gone = lab.peer(3, 5);
-            lab.node(3).bus.table.flags(gone).any(Flags::FAIL)
+            let dead = lab.peer(3, 5);
+            lab.node(3).bus.table.flags(dead).any(Flags::FAIL)
         });
         lab.run(110);
         assert_eq!(migrated(&lab), [3], "the replica should not wait");
     }
 
     #[test]
-    fn nobody_goes_to_a_master_that_never_had_a_replica_8_7_2() {
-        let mut lab = calm();
+    fn master_that_never_had_replicas_is_not_orphaned_8_7_2() {
+        let mut lab = converged();
         for node in 0..8 {
             let never = lab.peer(node, 2);
             lab.node(node).bus.table.clear_flags(never, Flags::MIGRATE_TO);

@@ -33,7 +33,7 @@
 
 mod address;
 mod before_sleep;
-mod beliefs;
+mod view_notices;
 mod bytes;
 mod claims;
 mod context;
@@ -46,10 +46,10 @@ mod formed;
 mod gossip;
 mod handshake;
 mod host_names;
-mod introductions;
+mod inbound_links;
 #[cfg(test)]
-mod later;
-mod lines;
+mod version_tests;
+mod log_lines;
 mod links;
 mod listing;
 pub mod manual_failover;
@@ -88,21 +88,21 @@ use sim_store::rules::Rules;
 use sim_store::slot::Slot;
 use sim_store::time::Millis;
 
-pub use crate::table::Drawn;
+pub use crate::table::GossipScratch;
 pub use address::Announced;
-pub use beliefs::Told;
+pub use view_notices::PublishedView;
 pub(crate) use context::{BusCtx, BusStep, Decision, ReplicationStatus};
 pub use formed::FormedCluster;
-pub use introductions::Introductions;
-use lines::{BusLine, ShardId};
-pub use migration::Survey;
+pub use inbound_links::InboundLinks;
+use log_lines::{BusLine, ShardId};
+pub use migration::ReplicaCountCache;
 pub(crate) use receive::Publication;
 pub use send::PongTo;
 pub use shards::Shards;
 pub use siblings::Siblings;
 pub(crate) use slot_commands::SlotAction;
 pub use slots::SlotMap;
-pub use state::MastersSeen;
+pub use state::MasterCountCache;
 pub use todo::Todo;
 
 /// A node's view of the cluster, equivalent to `clusterState` in Redis (§2.6).
@@ -139,20 +139,20 @@ pub struct Bus {
     pub among_minority: Millis,
     /// The master that this node replaced with `CLUSTER FAILOVER TAKEOVER`
     /// (`takeovers-have-no-vote`).
-    taken_from: Option<PeerIx>,
+    takeover_target: Option<PeerIx>,
     /// The latest pong time that each sender has gossiped about each node
     /// (`old-messages-are-dropped`).
     newest_pongs: BTreeMap<(NodeIx, NodeIx), u32>,
     /// The highest config epoch of each master, as reported by its replicas
     /// (`old-messages-are-dropped`).
-    told_epochs: BTreeMap<NodeIx, Epoch>,
+    reported_epochs: BTreeMap<NodeIx, Epoch>,
     /// The last of this node's replicas to request votes, and the time of the request
     /// (`elections-come-first`).
-    heir_asked: Option<(NodeIx, Millis)>,
+    replica_vote_request: Option<(NodeIx, Millis)>,
     /// The time at which this node last resumed after a stall (`minorities-decide-nothing`).
     stalled: Millis,
     /// Unknown nodes in gossip are ignored until this time (`restarted-nodes-add-none`).
-    hearsay_ignored_until: Millis,
+    gossip_adds_ignored_until: Millis,
     /// The number of times `clusterCron` has run (§7.1).
     pub cron_iteration: u64,
     /// The random stream for choosing ping targets and gossip entries (§0.6.4).
@@ -169,16 +169,16 @@ pub struct Bus {
     /// The value of `cluster-announce-ip` at the last cron run (§7.1).
     pub announced_ip_seen: Option<IpAddr>,
     /// Cached replica counts of all masters, used for replica migration (§7.4.1).
-    pub survey: Survey,
+    pub survey: ReplicaCountCache,
     /// Cached master counts, used to compute the cluster state (§6.6).
-    pub masters: MastersSeen,
+    pub masters: MasterCountCache,
     pub shards: Shards,
     /// Tracks which sibling replicas have seen their master fail.
     pub siblings: Siblings,
     /// Tracks incoming pings, to detect an incomplete handshake.
-    pub introductions: Introductions,
+    pub introductions: InboundLinks,
     /// Targets of `CLUSTER MEET` that have not yet sent a packet under their real ID.
-    met: Vec<PeerIx>,
+    meet_targets: Vec<PeerIx>,
     /// Recently imported slots, each with its source node and the time until which the source's
     /// claims are rejected (`imports-are-defended`).
     imported: BTreeMap<Slot, (PeerIx, Millis)>,
@@ -189,7 +189,7 @@ pub struct Bus {
     /// Byte counters for `CLUSTER INFO`.
     bytes: BusBytes,
     /// The view as last published to observers, or `None` if there are none.
-    pub told: Option<Box<Told>>,
+    pub told: Option<Box<PublishedView>>,
     /// Disables the cron's shortcuts, so that tests can compare it with a full scan of all peers.
     #[cfg(test)]
     pub(crate) naive: bool,
@@ -202,9 +202,9 @@ impl Bus {
     pub fn new(
         rules: Rules,
         order_seed: u64,
-        gossip_draws: Stream,
-        identity_draws: Stream,
-        election_draws: Stream,
+        gossip_rng: Stream,
+        id_rng: Stream,
+        election_rng: Stream,
     ) -> Bus {
         Bus {
             rules,
@@ -214,7 +214,7 @@ impl Bus {
             last_vote_epoch: Epoch(0),
             state_ok: false,
             // This placeholder is visible until the first state update.
-            size: if rules.version.release().names_nodes() { 0 } else { 1 },
+            size: if rules.version.release().logs_node_names() { 0 } else { 1 },
             slots: SlotMap::default(),
             todo: Todo::NOTHING,
             sent: [0; COUNTERS.len()],
@@ -223,27 +223,27 @@ impl Bus {
             blacklist: BTreeMap::new(),
             first_state_check: Millis::NEVER,
             among_minority: Millis::NEVER,
-            taken_from: None,
+            takeover_target: None,
             newest_pongs: BTreeMap::new(),
-            told_epochs: BTreeMap::new(),
-            heir_asked: None,
+            reported_epochs: BTreeMap::new(),
+            replica_vote_request: None,
             stalled: Millis::NEVER,
-            hearsay_ignored_until: Millis::NEVER,
+            gossip_adds_ignored_until: Millis::NEVER,
             imported: BTreeMap::new(),
             cron_iteration: 0,
-            gossip_draws,
-            identity_draws,
-            election: Election::new(election_draws),
+            gossip_draws: gossip_rng,
+            identity_draws: id_rng,
+            election: Election::new(election_rng),
             manual_failover: ManualFailover::default(),
             queued: 0,
             announced: Announced::default(),
             announced_ip_seen: None,
-            survey: Survey::default(),
-            masters: MastersSeen::default(),
+            survey: ReplicaCountCache::default(),
+            masters: MasterCountCache::default(),
             shards: Shards::default(),
             siblings: Siblings::default(),
-            introductions: Introductions::default(),
-            met: Vec::new(),
+            introductions: InboundLinks::default(),
+            meet_targets: Vec::new(),
             host_names: HostNames::default(),
             bytes: BusBytes::default(),
             unclaimed: BTreeSet::new(),
@@ -266,7 +266,7 @@ impl Bus {
     /// Returns the node itself if it is a master, or else its master, if known
     /// (`clusterNodeGetMaster`).
     #[must_use]
-    pub fn slot_speaker(&self, ix: PeerIx) -> Option<PeerIx> {
+    pub fn master_of(&self, ix: PeerIx) -> Option<PeerIx> {
         match self.table.flags(ix).is_master() {
             true => Some(ix),
             false => self.table.peer(ix).replica_of(),

@@ -109,8 +109,8 @@ impl NodesConfEntry {
         })
     }
 
-    /// Parses one node line. `knows_me` is true if an earlier line had the `myself` flag.
-    fn parse(line: &str, knows_me: bool) -> Result<NodesConfEntry, NodesConfError> {
+    /// Parses one node line. `seen_myself` is true if an earlier line had the `myself` flag.
+    fn parse(line: &str, seen_myself: bool) -> Result<NodesConfEntry, NodesConfError> {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         let [id, endpoint, flags, master, pinged, answered, epoch, _link_state, words @ ..] =
             &words[..]
@@ -120,7 +120,7 @@ impl NodesConfEntry {
         let endpoint = parse_endpoint(endpoint)?;
         let mut entry =
             NodesConfEntry::member(parse_word(id)?, endpoint, None, Epoch(0), Arc::default());
-        entry.flags = parse_flags(flags, knows_me)?;
+        entry.flags = parse_flags(flags, seen_myself)?;
         entry.master = (!master.starts_with('-')).then(|| parse_word(master)).transpose()?;
         entry.ping_pending = leading_number(pinged) != 0;
         entry.answered = leading_number(answered) != 0;
@@ -165,8 +165,8 @@ impl NodesConf {
                 None => return Err(NodesConfError::Corrupted),
                 Some(word) if word.eq_ignore_ascii_case("vars") => conf.parse_vars(line)?,
                 Some(_) => {
-                    let knows_me = conf.entries.iter().any(|entry| entry.flags.any(Flags::MYSELF));
-                    conf.entries.push(NodesConfEntry::parse(line, knows_me)?);
+                    let seen_myself = conf.entries.iter().any(|entry| entry.flags.any(Flags::MYSELF));
+                    conf.entries.push(NodesConfEntry::parse(line, seen_myself)?);
                 }
             }
         }
@@ -207,12 +207,12 @@ fn parse_endpoint(word: &str) -> Result<Endpoint, NodesConfError> {
     Ok(Endpoint { ip, port: port as u16, cport: cport as u16, pport: 0 })
 }
 
-fn parse_flags(word: &str, knows_me: bool) -> Result<Flags, NodesConfError> {
+fn parse_flags(word: &str, seen_myself: bool) -> Result<Flags, NodesConfError> {
     let mut flags = Flags::NONE;
     for name in word.split(',') {
         let known = Flags::NAMES.iter().find(|(_, known)| known.eq_ignore_ascii_case(name));
         match known {
-            Some((Flags::MYSELF, _)) if knows_me || flags.any(Flags::MYSELF) => {
+            Some((Flags::MYSELF, _)) if seen_myself || flags.any(Flags::MYSELF) => {
                 let condition = "server.cluster->myself == NULL";
                 return Err(NodesConfError::Crash(Bug::Assertion(condition, "cluster.c:202")));
             }
@@ -267,14 +267,14 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_written_is_read_as_what_it_was_12_1() {
+    fn line_round_trips_12_1() {
         let line = format!("127.0.0.1:7000@17000 myself,slave {OTHER} 0 9 3 connected 5 7-9");
         let member = entry(&line).unwrap();
         assert_eq!(member.line(true, Millis(9)), format!("{ID} {line}\n"));
     }
 
     #[test]
-    fn a_line_without_a_bus_port_means_the_usual_one_12_3_3() {
+    fn bus_port_defaults_to_port_plus_10000_12_3_3() {
         let read = entry("127.0.0.1:7000 master - 0 0 1 connected").unwrap();
         assert_eq!((read.endpoint.port, read.endpoint.cport), (7_000, 17_000));
         let read = entry("::1:7000@1 master - 0 0 1 connected").unwrap();
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn what_breaks_the_format_is_refused_12_3_9() {
+    fn malformed_lines_are_rejected_12_3_9() {
         for line in [
             "",
             ":0@0 master - 0 0 0",
@@ -316,23 +316,23 @@ mod tests {
     }
 
     #[test]
-    fn what_the_server_does_not_believe_makes_it_crash_12_3_4() {
-        for (line, place) in [
+    fn invalid_flags_and_slots_crash_the_server_12_3_4() {
+        for (line, location) in [
             (":0@0 boss - 0 0 0 connected", "cluster.c:223"),
             (":0@0 myself,myself - 0 0 0 connected", "cluster.c:202"),
             (":0@0 master - 0 0 0 connected [5]", "cluster.c:258"),
         ] {
             let Some(NodesConfError::Crash(fault)) = entry(line).err() else { panic!("{line}") };
-            assert!(fault.to_string().contains(place), "{line}: {fault}");
+            assert!(fault.to_string().contains(location), "{line}: {fault}");
         }
-        let mine = format!("{ID} :0@0 myself,master - 0 0 0 connected\n");
-        let twice = NodesConf::parse(&mine.repeat(2)).err();
+        let own_line = format!("{ID} :0@0 myself,master - 0 0 0 connected\n");
+        let twice = NodesConf::parse(&own_line.repeat(2)).err();
         assert!(matches!(twice, Some(NodesConfError::Crash(Bug::Assertion(..)))), "{twice:?}");
     }
 
     proptest! {
         #[test]
-        fn no_text_makes_the_reader_fall_over(text in "(\\PC{0,40}\n|[0-9a-f]{40} :0@0 master - 0 0 0 x [\\[\\]<>0-9a-f -]{0,60}\n){0,4}") {
+        fn parser_never_panics(text in "(\\PC{0,40}\n|[0-9a-f]{40} :0@0 master - 0 0 0 x [\\[\\]<>0-9a-f -]{0,60}\n){0,4}") {
             let _ = NodesConf::parse(&text);
         }
     }

@@ -29,7 +29,7 @@ impl Bus {
         if self.rules.version.has(Rule::NodesHaveShards) {
             listing = listing.with_shards(self, ids);
         }
-        FileText::later(move || {
+        FileText::lazy(move || {
             written(|out| {
                 listing.write_to(out, true)?;
                 writeln!(out, "vars currentEpoch {current} lastVoteEpoch {vote}")
@@ -43,7 +43,7 @@ impl Bus {
         let me = given_id.unwrap_or_else(|| NodeId::random(&mut self.identity_draws));
         let (node, flags) = (ctx.ids.intern(me), Flags::MYSELF | Flags::MASTER);
         self.myself = self.table.insert(ctx.ids, node, flags, Ids::NOWHERE, ctx.now.millis());
-        self.found_shards();
+        self.init_shards();
         self.log(ctx, BusLine::NoConfig { me });
         if FIRST_CONFIG_HAS_PORTS.is_in(ctx.config.version.release()) {
             self.take_configured_ports(ctx);
@@ -80,15 +80,15 @@ impl Bus {
         }
         self.myself = myself.ok_or(NodesConfError::Corrupted)?;
         self.current_epoch = self.max_epoch();
-        self.found_shards();
+        self.init_shards();
         Ok(())
     }
 
     /// Ignores unknown nodes in gossip for a minute after a restart, because the blacklist was lost
     /// (`restarted-nodes-add-none`).
-    pub(crate) fn is_back(&mut self, now: Millis) {
+    pub(crate) fn note_restart(&mut self, now: Millis) {
         if self.rules.version.has(Rule::RestartedNodesAddNone) {
-            self.hearsay_ignored_until = now + FORGOTTEN_FOR;
+            self.gossip_adds_ignored_until = now + FORGOTTEN_FOR;
         }
     }
 
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_version_names_shards_and_an_older_one_reads_over_them_12_3_3() {
+    fn older_version_ignores_shard_ids_12_3_3() {
         let version = Version::named("redis-8.2").unwrap();
         let lab = Lab::start(1, |_| Disk::default(), Config::of(version));
         let text = lab.saved[0].as_deref().unwrap();
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_saved_is_what_was_known_12_1() {
+    fn saved_config_round_trips_12_1() {
         let mut lab = Lab::formed(3, 2, 15_000);
         lab.run(3_000);
         let failing = lab.peer(0, 2);
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn pending_pings_and_old_pongs_are_as_of_now_12_3_6() {
+    fn load_resets_ping_and_pong_times_12_3_6() {
         let text = format!(
             "{} :0@0 myself,master - 0 0 0 connected\n\
              {} 10.0.0.2:7000@17000 master - 1622092214001 0 1 connected\n\
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_named_before_its_line_is_one_node_12_3_3() {
+    fn forward_reference_creates_one_node_12_3_3() {
         let text = format!(
             "{} 10.0.0.2:7000@17000 slave {} 0 0 7 connected\n\
              {} :0@0 myself,master - 0 0 7 connected 0-5 [6->-{}]\n",
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_says_what_was_known_when_it_was_written_12_2() {
+    fn saved_config_is_a_snapshot_12_2() {
         let mut lab = Lab::formed(3, 1, 15_000);
         lab.act(0, |node, ctx| node.bus.save_config(ctx, true));
         lab.node(0).bus.del_slot(slot(0));
@@ -321,9 +321,9 @@ mod tests {
     }
 
     #[test]
-    fn keys_without_an_owner_make_me_one_12_4() {
+    fn unassigned_slot_with_keys_is_claimed_12_4() {
         let mut lab = Lab::formed(3, 0, 15_000);
-        lab.forget_records();
+        lab.clear_records();
         lab.node(0).bus.del_slot(slot(12_182));
         for key in ["foo", "{06S}"] {
             lab.node(0).keys.insert_string(key.as_bytes(), b"");
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_somebody_else_are_imported_12_4() {
+    fn foreign_slot_with_keys_is_set_importing_12_4() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.node(0).keys.insert_string(b"foo", b"");
         lab.act(0, |node, ctx| node.verify_keys(ctx));
@@ -352,9 +352,9 @@ mod tests {
     }
 
     #[test]
-    fn replicas_do_not_look_at_their_keys_12_4() {
+    fn replicas_skip_key_verification_12_4() {
         let mut lab = Lab::formed(3, 1, 15_000);
-        lab.forget_records();
+        lab.clear_records();
         lab.node(3).keys.insert_string(b"foo", b"");
         lab.act(3, |node, ctx| node.verify_keys(ctx));
         assert!(lab.lines.is_empty() && lab.saves.is_empty());
@@ -364,7 +364,7 @@ mod tests {
     fn link_and_pong_changes_are_not_saved_12_2() {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(3_000);
-        lab.forget_records();
+        lab.clear_records();
         lab.run(5_000);
         assert!(lab.saves.is_empty());
         lab.kill(2);

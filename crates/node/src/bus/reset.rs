@@ -15,7 +15,7 @@ impl Bus {
         let (me, version) = (self.myself, self.rules.version);
         self.log(ctx, BusLine::Resets { client });
         if version.has_shards() && (hard || SOFT_RESET_LEAVES_SHARD.is_in(version.release())) {
-            self.found_another_shard(ctx);
+            self.move_to_new_shard(ctx);
         }
         if !self.is_master() {
             self.become_empty_master(ctx);
@@ -45,7 +45,7 @@ impl Bus {
     }
 
     /// Moves this node to a new shard with a random ID.
-    fn found_another_shard(&mut self, ctx: &mut BusCtx<'_>) {
+    fn move_to_new_shard(&mut self, ctx: &mut BusCtx<'_>) {
         let founder = NodeId::random(&mut self.identity_draws);
         self.set_shard(self.myself, Some(ctx.ids.intern(founder)));
         self.log(ctx, BusLine::NewShard { shard: ShardId(founder) });
@@ -56,7 +56,7 @@ impl Bus {
         self.log(ctx, BusLine::LeavesMaster { client });
         self.become_empty_master(ctx);
         self.reset_manual_failover(ctx);
-        self.then(ctx, Bus::found_another_shard);
+        self.then(ctx, Bus::move_to_new_shard);
         self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC | Todo::TELL_ALL);
     }
 

@@ -66,7 +66,7 @@ impl Bus {
         };
         if self.table.flags(sender).is_master() {
             self.del_node_slots(sender);
-            self.becomes_replica(sender);
+            self.demote(sender);
         }
         let old = self.table.peer(sender).replica_of();
         let Some(master) = self.table.find(named) else { return };
@@ -129,7 +129,7 @@ impl Bus {
             !(is_other_shard && self.rules.version.has(Rule::OtherShardsStartEmpty));
         ctx.decide(Decision::SwitchMaster { master, keeps_history });
         self.reset_manual_failover(ctx);
-        self.forget_election();
+        self.reset_election();
     }
 
     /// Applies an already validated `CLUSTER REPLICATE` (§9.18).
@@ -165,7 +165,7 @@ mod tests {
     use sim_store::text::log::Role;
 
     #[test]
-    fn replicas_are_listed_in_the_order_in_which_they_came_2_4() {
+    fn replicas_keep_insertion_order_2_4() {
         let mut lab = Lab::formed(1, 3, 3_000);
         let [master, a, b, c] = [0, 1, 2, 3].map(|node| lab.peer(1, node));
         let bus = &mut lab.node(1).bus;
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_master_invites_replicas_as_long_as_it_has_some_2_3() {
+    fn migrate_to_is_set_while_master_has_replicas_2_3() {
         let mut lab = Lab::formed(1, 1, 3_000);
         let (master, replica) = (lab.peer(1, 0), lab.peer(1, 1));
         let bus = &mut lab.node(1).bus;
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_becomes_a_master_invites_replicas_unless_it_is_me_5_7() {
+    fn promoted_peer_gets_migrate_to_5_7() {
         let mut lab = Lab::formed(1, 2, 3_000);
         let (me, other, master) = (lab.peer(1, 1), lab.peer(1, 2), lab.peer(1, 0));
         let bus = &mut lab.node(1).bus;
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_master_that_says_it_is_a_replica_loses_its_slots_5_6_4() {
+    fn demoted_master_loses_its_slots_5_6_4() {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(300);
         let (demoted, master) = (lab.peer(0, 1), lab.peer(0, 2));
@@ -214,7 +214,7 @@ mod tests {
         ping.replica_of = Some(lab.node(0).bus.table.node(master));
         ping.flags = Flags::REPLICA;
         ping.slots = crate::lab::share(2, 3);
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         let bus = &lab.node(0).bus;
         assert_eq!(bus.slots.owner(slot(8_000)), None);
         assert_eq!(bus.table.flags(demoted), Flags::REPLICA);
@@ -224,13 +224,13 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_of_somebody_unknown_keeps_its_old_master_5_6_4() {
+    fn unknown_master_in_header_is_ignored_5_6_4() {
         let mut lab = Lab::formed(2, 1, 3_000);
         lab.run(300);
         let (replica, master) = (lab.peer(1, 2), lab.peer(1, 0));
         let mut ping = lab.message(2, MessageType::Ping);
         ping.replica_of = Some(lab.ids.intern(crate::lab::id(77)));
-        lab.hear(1, 2, &ping);
+        lab.deliver(1, 2, &ping);
         assert_eq!(lab.node(1).bus.table.peer(replica).replica_of(), Some(master));
     }
 
@@ -241,7 +241,7 @@ mod tests {
         let (replica, old, new) = (lab.peer(1, 2), lab.peer(1, 0), lab.peer(1, 1));
         let mut ping = lab.message(2, MessageType::Ping);
         ping.replica_of = Some(lab.node(1).bus.table.node(new));
-        lab.hear(1, 2, &ping);
+        lab.deliver(1, 2, &ping);
         let table = &lab.node(1).bus.table;
         assert!(table.replicas(old).is_empty());
         assert_eq!(table.replicas(new), [replica]);
@@ -269,12 +269,12 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_was_given_a_slot_dies_when_it_is_to_change_its_master_5_12() {
+    fn replica_with_slots_crashes_on_replicate_5_12() {
         let mut lab = Lab::formed(2, 1, 3_000);
         lab.run(300);
         assert_eq!(lab.ask(2, "CLUSTER DELSLOTS 0"), Reply::ok());
         assert_eq!(lab.ask(2, "CLUSTER ADDSLOTS 0"), Reply::ok());
-        lab.forget_records();
+        lab.clear_records();
         lab.replies.clear();
         let words = format!("CLUSTER REPLICATE {}", id(1));
         lab.input(2, Input::Command(CLIENT, args(words.split(' ')).into()));

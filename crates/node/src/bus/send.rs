@@ -29,7 +29,7 @@ impl Bus {
         let mut packet = ctx.out.packets.take(kind, self.table.node(self.myself));
         let me = self.table.peer(self.myself);
         let flags = self.table.flags(self.myself);
-        let owner = self.slot_speaker(self.myself).unwrap_or(self.myself);
+        let owner = self.master_of(self.myself).unwrap_or(self.myself);
         packet.replica_of = me.replica_of().map(|master| self.table.node(master));
         packet.flags = flags;
         packet.current_epoch = self.current_epoch;
@@ -50,10 +50,10 @@ impl Bus {
         packet.gossip.extensions.shard = self.shard(self.myself);
         packet.gossip.extensions.names = self.names_of(self.myself).cloned();
         packet.state_ok = self.state_ok;
-        packet.paused = flags.is_master() && self.manual_failover.runs();
+        packet.paused = flags.is_master() && self.manual_failover.in_progress();
         packet.force_ack = kind == MessageType::AuthRequest
-            && (self.manual_failover.runs() || self.election.forces);
-        if self.siblings.i_know {
+            && (self.manual_failover.in_progress() || self.election.forces);
+        if self.siblings.my_master_failed {
             packet.flags.set(Flags::MASTER_FAILED);
         }
         let config = ctx.config;
@@ -85,22 +85,22 @@ impl Bus {
         }
         let mut packet = self.message(ctx, kind);
         self.select_gossip(&mut ctx.out.drawn, &mut packet.gossip);
-        if self.was_cut_off(ctx, Rule::MinoritiesDecideNothing) {
-            packet.gossip.hide_suspicions();
+        if self.was_recently_isolated(ctx, Rule::MinoritiesDecideNothing) {
+            packet.gossip.remove_pfail_entries();
         }
         if !self.blacklist.is_empty() && self.rules.version.has(Rule::ForgetTravels) {
             let now = ctx.now.secs();
-            let rest =
+            let with_ttl =
                 |(&node, &until): (&NodeIx, &i64)| (until > now).then_some((node, until - now));
-            packet.gossip.extensions.forgotten.extend(self.blacklist.iter().filter_map(rest));
+            packet.gossip.extensions.forgotten.extend(self.blacklist.iter().filter_map(with_ttl));
         }
         self.queue(ctx, link, packet);
     }
 
     /// Broadcasts a PONG, with a separate gossip sample for each recipient (§4.5).
     pub(super) fn broadcast_pong(&mut self, ctx: &mut BusCtx<'_>, to: PongTo) {
-        for place in 0..self.table.len() {
-            let ix = self.table.at(place);
+        for index in 0..self.table.len() {
+            let ix = self.table.at(index);
             let Some(link) = self.broadcast_link(ix) else { continue };
             if to == PongTo::LocalReplicas && !self.is_local_replica(ix) {
                 continue;
@@ -136,8 +136,8 @@ impl Bus {
         body: &Body,
         is_receiver: impl Fn(&Bus, PeerIx) -> bool,
     ) {
-        for place in 0..self.table.len() {
-            let ix = self.table.at(place);
+        for index in 0..self.table.len() {
+            let ix = self.table.at(index);
             if let Some(link) = self.broadcast_link(ix).filter(|_| is_receiver(self, ix)) {
                 let mut packet = self.message(ctx, kind);
                 packet.body = body.clone();
@@ -193,7 +193,7 @@ mod tests {
     use crate::wire::packet::Epoch;
 
     #[test]
-    fn a_replica_speaks_for_its_master_4_2() {
+    fn replica_header_has_master_slots_and_epoch_4_2() {
         let mut lab = Lab::formed(2, 2, 15_000);
         lab.run(300);
         let ping = lab.message(3, MessageType::Ping);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_into_a_link_that_nobody_answers_counts_4_3() {
+    fn lost_message_counts_as_sent_4_3() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(300);
         lab.isolate(2);
@@ -232,11 +232,11 @@ mod tests {
     }
 
     #[test]
-    fn local_replicas_are_mine_or_my_masters_4_5() {
+    fn local_broadcast_reaches_shard_replicas_4_5() {
         let mut lab = Lab::formed(2, 4, 15_000);
         lab.run(500);
         for (from, to) in [(0, vec![2, 4]), (2, vec![4]), (1, vec![3, 5])] {
-            lab.forget_records();
+            lab.clear_records();
             lab.on_bus(from, |bus, ctx| bus.broadcast_pong(ctx, PongTo::LocalReplicas));
             let pongs = lab.sent.iter().filter(|sent| sent.from == from);
             let mut reached: Vec<usize> = pongs.map(|sent| sent.to).collect();
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ping_on_my_link_is_noted_and_a_pong_is_not_4_4() {
+    fn only_ping_sets_ping_sent_4_4() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(300);
         lab.isolate(0);
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_to_who_has_no_link_is_not_sent_3_5() {
+    fn update_needs_a_link_3_5() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(300);
         let (to, about) = (lab.peer(0, 1), lab.peer(0, 2));
@@ -281,40 +281,40 @@ mod tests {
         assert_eq!(ping.flags, Flags::MYSELF | Flags::MASTER | Flags::MIGRATE_TO);
         let peer = lab.peer(0, 1);
         lab.node(0).bus.table.set_flags(peer, Flags::MEET);
-        let told = lab.node(0).bus.table.describe(peer).flags;
-        assert_eq!(told, Flags::MASTER | Flags::MIGRATE_TO | Flags::MEET, "gossip should not have the MYSELF flag");
+        let gossiped = lab.node(0).bus.table.gossip_entry(peer).flags;
+        assert_eq!(gossiped, Flags::MASTER | Flags::MIGRATE_TO | Flags::MEET, "gossip should not have the MYSELF flag");
     }
 
     #[test]
-    fn an_answer_goes_back_on_the_link_of_the_question_and_the_rest_on_my_own_3_4() {
+    fn only_replies_use_inbound_link_3_4() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(300);
         let (peer, me) = (lab.peer(0, 1), lab.peer(1, 0));
-        let theirs = lab.outbound(1, me, 0);
-        let question = LinkEnd {
-            id: theirs.id.other(),
+        let peer_end = lab.outbound(1, me, 0);
+        let inbound = LinkEnd {
+            id: peer_end.id.other(),
             peer: None,
-            local_ip: theirs.remote_ip,
-            remote_ip: theirs.local_ip,
+            local_ip: peer_end.remote_ip,
+            remote_ip: peer_end.local_ip,
             remote_port: 40_000,
         };
-        let mine = lab.outbound(0, peer, 1).id;
+        let outbound = lab.outbound(0, peer, 1).id;
         let ping = lab.message(1, MessageType::Ping);
         let Lab { ids, out, nodes, now, .. } = &mut lab;
         let node = nodes[0].as_mut().unwrap();
         let mut ctx = Ctx { now: *now, ids, out };
-        node.handle(Input::Packet(question, &ping), &mut ctx);
-        assert_eq!(links(ctx.out, MessageType::Pong), [question.id]);
+        node.handle(Input::Packet(inbound, &ping), &mut ctx);
+        assert_eq!(links(ctx.out, MessageType::Pong), [inbound.id]);
         node.with_bus(&mut ctx, |bus, ctx| bus.broadcast_pong(ctx, PongTo::All));
         node.with_bus(&mut ctx, |bus, ctx| bus.broadcast_publish(ctx, b"channel", b"message"));
         for kind in [MessageType::Pong, MessageType::Publish] {
             let all = links(ctx.out, kind);
             let own = all.iter().filter(|link| link.is_opener()).count();
-            assert!(all.contains(&mine), "{kind:?}");
+            assert!(all.contains(&outbound), "{kind:?}");
             assert_eq!(own, 2, "{kind:?} should go to both peers");
         }
         node.with_bus(&mut ctx, |bus, ctx| bus.send_update(ctx, peer, peer));
-        assert_eq!(links(ctx.out, MessageType::Update), [mine]);
+        assert_eq!(links(ctx.out, MessageType::Update), [outbound]);
     }
 
     /// Returns the links on which messages of type `kind` were sent.
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn what_everybody_must_know_goes_to_all_with_a_link_but_not_to_strangers_4_6() {
+    fn broadcast_skips_unlinked_and_handshake_nodes_4_6() {
         let mut lab = Lab::formed(3, 2, 15_000);
         lab.run(300);
         let unlinked = lab.peer(0, 2);
@@ -338,9 +338,9 @@ mod tests {
             node.with_bus(ctx, |bus, ctx| bus.connect_missing(ctx));
             node.bus.close_link(ctx, unlinked);
         });
-        let stranger = lab.handshakes(0)[0];
-        assert!(lab.node(0).bus.table.link(stranger).is_some());
-        lab.forget_records();
+        let pending = lab.handshakes(0)[0];
+        assert!(lab.node(0).bus.table.link(pending).is_some());
+        lab.clear_records();
         lab.act(0, |node, ctx| {
             let failed = Body::Fail(node.bus.table.node(unlinked));
             node.with_bus(ctx, |bus, ctx| bus.broadcast(ctx, MessageType::Fail, &failed));

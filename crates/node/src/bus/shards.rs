@@ -35,14 +35,14 @@ impl Bus {
     }
 
     pub(super) fn set_shard(&mut self, ix: PeerIx, shard: Option<NodeIx>) {
-        let place = usize::from(ix.0);
-        if self.shards.0.len() <= place {
+        let index = usize::from(ix.0);
+        if self.shards.0.len() <= index {
             if shard.is_none() {
                 return;
             }
-            self.shards.0.resize(place + 1, None);
+            self.shards.0.resize(index + 1, None);
         }
-        self.shards.0[place] = shard;
+        self.shards.0[index] = shard;
     }
 
     /// Returns true if both nodes are known to be in the same shard.
@@ -52,13 +52,13 @@ impl Bus {
     }
 
     /// Assigns the initial shards: one for each master and its replicas.
-    pub(crate) fn found_shards(&mut self) {
+    pub(crate) fn init_shards(&mut self) {
         if !self.rules.version.has_shards() {
             return;
         }
-        for place in 0..self.table.len() {
-            let ix = self.table.at(place);
-            let founder = self.slot_speaker(ix).unwrap_or(ix);
+        for index in 0..self.table.len() {
+            let ix = self.table.at(index);
+            let founder = self.master_of(ix).unwrap_or(ix);
             self.set_shard(ix, Some(self.table.node(founder)));
         }
     }
@@ -119,7 +119,7 @@ impl Bus {
         let version = self.rules.version;
         let (node, left) = self.id_and_shard(ctx.ids, sender);
         let stays = |successor: &PeerIx| self.same_shard(*successor, sender);
-        let Some(heir) = successor.filter(|_| version.has_shards()).filter(stays) else {
+        let Some(new_master) = successor.filter(|_| version.has_shards()).filter(stays) else {
             let count = self.table.peer(sender).slot_count;
             self.log(ctx, BusLine::LeavesShard { node, shard: left, count });
             if let Some(successor) = successor {
@@ -127,42 +127,42 @@ impl Bus {
                 self.log(ctx, BusLine::JoinsShard { node, shard });
             }
             if version.has(Rule::LeftSlotsWait) {
-                self.becomes_replica(sender);
+                self.demote(sender);
             }
             return true;
         };
-        let (known, said) = (&self.table, packet.config_epoch);
+        let (known, claimed_epoch) = (&self.table, packet.config_epoch);
         let drops_old = version.has(Rule::OldRolesAreDropped);
         let newest = known.peer(sender).config_epoch;
-        let newest = if drops_old { newest.max(known.peer(heir).config_epoch) } else { newest };
-        let is_old = newest > said;
+        let newest = if drops_old { newest.max(known.peer(new_master).config_epoch) } else { newest };
+        let is_old = newest > claimed_epoch;
         if is_old {
-            let line = BusLine::OldRole { by: node, shard: left, epoch: said, newer: newest };
+            let line = BusLine::OldRole { by: node, shard: left, epoch: claimed_epoch, newer: newest };
             self.log(ctx, line);
         }
         if is_old && drops_old {
             return false;
         }
         let is_replaced = version.has(Rule::ReplacedHeirsGetNothing) && {
-            let followed = known.peer(heir).replica_of();
+            let followed = known.peer(new_master).replica_of();
             // A replica's header carries its master's epoch, which the sender may have mistaken for
             // the replica's own (§4.2).
             followed.is_some_and(|master| {
                 let epoch = known.peer(master).config_epoch;
-                epoch > said || epoch == said && master != sender
+                epoch > claimed_epoch || epoch == claimed_epoch && master != sender
             })
         };
         if version.has(Rule::SlotsAreHandedOver) && !is_old && !is_replaced {
-            self.hand_over(ctx, sender, heir, packet);
+            self.hand_over(ctx, sender, new_master, packet);
         }
         if version.has(Rule::SlotsWaitForTheirOwner) || version.has(Rule::SlotsAreHandedOver) {
-            self.becomes_replica(sender);
+            self.demote(sender);
         }
         true
     }
 
     /// Flags a master as a replica without unassigning its slots.
-    pub(super) fn becomes_replica(&mut self, node: PeerIx) {
+    pub(super) fn demote(&mut self, node: PeerIx) {
         self.table.clear_flags(node, Flags::MASTER | Flags::MIGRATE_TO);
         self.table.set_flags(node, Flags::REPLICA);
         self.todo.add(Todo::SAVE | Todo::UPDATE);

@@ -15,7 +15,7 @@ use sim_store::time::Millis;
 #[derive(Debug, Clone, Default)]
 pub struct Siblings {
     /// True if this node has marked its master as FAIL.
-    pub(crate) i_know: bool,
+    pub(crate) my_master_failed: bool,
     others: Vec<PeerIx>,
 }
 
@@ -44,22 +44,22 @@ impl Bus {
     /// have marked it as FAIL.
     pub(super) fn is_best_replica(&self, ctx: &BusCtx<'_>, master: PeerIx) -> bool {
         let knows = |&ix: &PeerIx| match ix == self.myself {
-            true => self.siblings.i_know,
+            true => self.siblings.my_master_failed,
             false => self.siblings.others.contains(&ix),
         };
-        !self.manual_failover.runs()
+        !self.manual_failover.in_progress()
             && ctx.replication().rank_offset != 0
             && (self.election.rank, self.election.shard_rank) == (0, 0)
             && self.table.replicas(master).iter().all(knows)
     }
 
     /// Reacts to a node being marked as FAIL, if that node is this replica's master.
-    pub(super) fn master_may_have_failed(&mut self, ix: PeerIx) {
+    pub(super) fn check_master_failure(&mut self, ix: PeerIx) {
         if self.is_master() || self.my_master() != Some(ix) {
             return;
         }
         let version = self.rules.version;
-        self.siblings.i_know =
+        self.siblings.my_master_failed =
             version.has(Rule::BestReplicaAsksAtOnce) || version.has(Rule::BestReplicaForcesVotes);
         if version.has(Rule::FailureActsAtOnce) {
             self.todo.add(Todo::FAILOVER);
@@ -68,7 +68,7 @@ impl Bus {
 
     /// Abandons the running election if another node has a config epoch at least as high as the
     /// election's, since it can no longer be won.
-    pub(super) fn note_rival(&mut self, ctx: &mut BusCtx<'_>, rival: PeerIx, newer: Epoch) {
+    pub(super) fn abandon_stale_election(&mut self, ctx: &mut BusCtx<'_>, rival: PeerIx, newer: Epoch) {
         if !self.rules.version.has(Rule::ElectionsRestart) {
             return;
         }
@@ -83,7 +83,7 @@ impl Bus {
     }
 
     /// Resets the election state after a role change, in versions that do so.
-    pub(super) fn forget_election(&mut self) {
+    pub(super) fn reset_election(&mut self) {
         if self.rules.version.has(Rule::FailureMarksEnd) {
             self.siblings = Siblings::default();
         }

@@ -95,7 +95,7 @@ impl Bus {
         } else if self.slots.importing.contains_key(&slot) {
             self.close_import(ctx, slot);
         } else if version.has(Rule::NewOwnersTakeAnEpoch) {
-            self.leap(ctx, &[Rule::NewOwnersTakeAnEpoch]);
+            self.skip_epochs(ctx, &[Rule::NewOwnersTakeAnEpoch]);
             self.close_import(ctx, slot);
         }
     }
@@ -119,7 +119,7 @@ impl Bus {
     }
 
     /// Returns true if this node owns the slot and imported it within the last node timeout (`imports-are-defended`).
-    pub(crate) fn defends(&self, slot: Slot, now: Millis) -> bool {
+    pub(crate) fn is_recent_import(&self, slot: Slot, now: Millis) -> bool {
         self.imported.get(&slot).is_some_and(|&(_, until)| now < until)
             && self.slots.owner(slot) == Some(self.myself)
     }

@@ -17,11 +17,11 @@ use sim_store::slot::{SLOTS, Slot, SlotSet};
 /// The owner of each slot, plus the migrating and importing slots.
 #[derive(Debug, Clone)]
 pub struct SlotMap {
-    /// Owners indexed by slot, with `NOBODY` for unassigned. The array is split into chunks so that
+    /// Owners indexed by slot, with `NO_OWNER` for unassigned. The array is split into chunks so that
     /// a write copies only one of them.
-    owner: [Arc<OwnerRow>; PARTS],
+    owner: [Arc<OwnerChunk>; PARTS],
     /// The slots whose owner differs from that of the previous slot, which is where ranges start.
-    borders: Arc<SlotSet>,
+    boundaries: Arc<SlotSet>,
     assigned: u16,
     /// Incremented on every ownership change.
     changes: u64,
@@ -32,21 +32,21 @@ pub struct SlotMap {
 }
 
 /// The owners of one chunk of consecutive slots.
-type OwnerRow = [u16; PART_LEN];
+type OwnerChunk = [u16; PART_LEN];
 const PARTS: usize = 8;
 const PART_LEN: usize = SLOTS as usize / PARTS;
 
-const NOBODY: u16 = u16::MAX;
+const NO_OWNER: u16 = u16::MAX;
 
 /// An all-unassigned chunk, shared by every new map.
-static UNASSIGNED: LazyLock<Arc<OwnerRow>> = LazyLock::new(|| Arc::new([NOBODY; PART_LEN]));
+static UNASSIGNED: LazyLock<Arc<OwnerChunk>> = LazyLock::new(|| Arc::new([NO_OWNER; PART_LEN]));
 static NO_BORDERS: LazyLock<Arc<SlotSet>> = LazyLock::new(Arc::default);
 
 impl Default for SlotMap {
     fn default() -> SlotMap {
         SlotMap {
             owner: std::array::from_fn(|_| Arc::clone(&UNASSIGNED)),
-            borders: Arc::clone(&NO_BORDERS),
+            boundaries: Arc::clone(&NO_BORDERS),
             assigned: 0,
             changes: 0,
             migrating: BTreeMap::new(),
@@ -60,7 +60,7 @@ impl SlotMap {
     #[inline]
     pub fn owner(&self, slot: Slot) -> Option<PeerIx> {
         let owner = self.owner_at(slot.index());
-        (owner != NOBODY).then_some(PeerIx(owner))
+        (owner != NO_OWNER).then_some(PeerIx(owner))
     }
 
     #[inline]
@@ -84,19 +84,19 @@ impl SlotMap {
                 return None;
             }
             let (owner, first) = (self.owner_at(from), from);
-            let border = self.borders.first_from(first + 1).map_or(slots.end, Slot::index);
+            let border = self.boundaries.first_from(first + 1).map_or(slots.end, Slot::index);
             from = border.min(slots.end);
             let part = (Slot::new(first as u16)?, Slot::new((from - 1) as u16)?);
-            Some((part, (owner != NOBODY).then_some(PeerIx(owner))))
+            Some((part, (owner != NO_OWNER).then_some(PeerIx(owner))))
         })
     }
 
     /// Updates the boundary set for the slot at index `at`.
-    fn note_border(&mut self, at: usize) {
+    fn update_boundary(&mut self, at: usize) {
         let Some(slot) = Slot::new(at as u16).filter(|_| at > 0) else { return };
         let is_border = self.owner_at(at) != self.owner_at(at - 1);
-        if is_border != self.borders.contains(slot) {
-            let borders = Arc::make_mut(&mut self.borders);
+        if is_border != self.boundaries.contains(slot) {
+            let borders = Arc::make_mut(&mut self.boundaries);
             if is_border { borders.insert(slot) } else { borders.remove(slot) }
         }
     }
@@ -120,12 +120,12 @@ impl SlotMap {
 
     pub(super) fn assign(&mut self, slot: Slot, owner: Option<PeerIx>) {
         self.changes += 1;
-        let new = owner.map_or(NOBODY, |ix| ix.0);
+        let new = owner.map_or(NO_OWNER, |ix| ix.0);
         let part = Arc::make_mut(&mut self.owner[slot.index() / PART_LEN]);
         let old = std::mem::replace(&mut part[slot.index() % PART_LEN], new);
-        self.assigned = self.assigned - u16::from(old != NOBODY) + u16::from(new != NOBODY);
-        self.note_border(slot.index());
-        self.note_border(slot.index() + 1);
+        self.assigned = self.assigned - u16::from(old != NO_OWNER) + u16::from(new != NO_OWNER);
+        self.update_boundary(slot.index());
+        self.update_boundary(slot.index() + 1);
     }
 
     /// Splits a slot range into subranges that each have a single owner.
@@ -149,15 +149,15 @@ impl SlotMap {
             let part = Arc::make_mut(&mut self.owner[at / PART_LEN]);
             let part = &mut part[at % PART_LEN..];
             let len = part.len().min(end - at);
-            part[..len].fill(to.map_or(NOBODY, |ix| ix.0));
+            part[..len].fill(to.map_or(NO_OWNER, |ix| ix.0));
             at += len;
         }
-        self.note_border(first.index());
-        self.note_border(end);
-        while let Some(border) = self.borders.first_from(first.index() + 1)
+        self.update_boundary(first.index());
+        self.update_boundary(end);
+        while let Some(border) = self.boundaries.first_from(first.index() + 1)
             && border <= last
         {
-            Arc::make_mut(&mut self.borders).remove(border);
+            Arc::make_mut(&mut self.boundaries).remove(border);
         }
     }
 }
@@ -212,7 +212,7 @@ impl Bus {
         }
         let peer = self.table.peer_mut(to);
         let before = peer.slot_count;
-        Arc::make_mut(&mut peer.slots).unite(taken);
+        Arc::make_mut(&mut peer.slots).union_with(taken);
         let count = before + taken.len();
         self.table.set_slot_count(to, count);
         if before == 0 && count > 0 && self.table.masters_have_replicas() {
@@ -254,7 +254,7 @@ mod tests {
     use crate::lab::{Lab, share, slot};
 
     #[test]
-    fn a_slot_that_has_an_owner_is_not_assigned_again_2_7() {
+    fn add_slot_fails_if_assigned_2_7() {
         let mut lab = Lab::formed(2, 0, 3_000);
         let (me, other) = (lab.peer(0, 0), lab.peer(0, 1));
         let bus = &mut lab.node(0).bus;
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn taking_many_slots_is_taking_each_of_them_2_7() {
+    fn take_slots_matches_slot_by_slot_2_7() {
         let taken: SlotSet = (4_000..9_000).map(slot).collect();
         let take = |at_once: bool| {
             let mut lab = Lab::formed(4, 0, 3_000);
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sets_of_owners_follow_the_map_2_7() {
+    fn slot_sets_match_the_map_2_7() {
         let mut lab = Lab::formed(2, 0, 3_000);
         let other = lab.peer(0, 1);
         let bus = &mut lab.node(0).bus;
@@ -314,9 +314,9 @@ mod tests {
         let mut lab = Lab::formed(2, 0, 3_000);
         let here = lab.peer(0, 1);
         lab.node(0).bus.del_slot(slot(16_000));
-        let there = lab.peer(1, 1);
+        let remote = lab.peer(1, 1);
         assert_eq!(lab.node(0).bus.table.peer(here).slots.len(), 8_191);
-        assert_eq!(lab.node(1).bus.table.peer(there).slots, share(1, 2));
+        assert_eq!(lab.node(1).bus.table.peer(remote).slots, share(1, 2));
     }
 
     #[test]
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_slot_invites_replicas_if_there_are_any_2_3() {
+    fn first_slot_sets_migrate_to_if_replicas_exist_2_3() {
         for replicas in [0, 1] {
             let mut lab = Lab::formed(2, replicas, 3_000);
             let other = lab.peer(0, 1);

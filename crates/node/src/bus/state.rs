@@ -19,7 +19,7 @@ const LOGS_WHY_DOWN: Since = Since::VALKEY;
 
 /// Counts of the masters that own slots (§6.6).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct Masters {
+struct MasterCounts {
     all: u32,
     reachable: u32,
     /// True if any slot is owned by a node marked FAIL, whatever its role.
@@ -28,9 +28,9 @@ struct Masters {
 
 /// Cached master counts, keyed by the table's topology counter.
 #[derive(Debug, Clone, Default)]
-pub struct MastersSeen {
+pub struct MasterCountCache {
     topology: Option<u64>,
-    masters: Masters,
+    masters: MasterCounts,
 }
 
 impl Bus {
@@ -45,24 +45,24 @@ impl Bus {
     }
 
     /// Returns the master counts, recomputing them only after a topology change.
-    fn masters(&mut self) -> Masters {
+    fn masters(&mut self) -> MasterCounts {
         let topology = Some(self.table.topology());
         if self.masters.topology != topology {
-            self.masters = MastersSeen { topology, masters: self.count_masters() };
+            self.masters = MasterCountCache { topology, masters: self.count_masters() };
         }
         debug_assert_eq!(self.masters.masters, self.count_masters());
         self.masters.masters
     }
 
     /// Returns true if this node does not have a complete view of the masters yet.
-    pub(super) fn is_new_here(&self) -> bool {
+    pub(super) fn has_incomplete_view(&self) -> bool {
         self.masters.topology.is_none()
             || self.slots.assigned() < SLOTS
             || self.size < self.count_masters().all
     }
 
-    fn count_masters(&self) -> Masters {
-        let mut masters = Masters::default();
+    fn count_masters(&self) -> MasterCounts {
+        let mut masters = MasterCounts::default();
         for &ix in self.table.order() {
             let flags = self.table.flags(ix);
             if self.table.peer(ix).slot_count > 0 {
@@ -76,23 +76,23 @@ impl Bus {
 
     /// Returns true if a majority of the masters with slots has responded recently
     /// (`owners-are-not-forgotten`, `moves-need-a-majority`).
-    pub(crate) fn hears_most_masters(&self, now: Millis, node_timeout: Millis) -> bool {
+    pub(crate) fn reaches_majority(&self, now: Millis, node_timeout: Millis) -> bool {
         let table = &self.table;
         let masters = || {
             let owners = table.order().iter().filter(|&&ix| table.peer(ix).slot_count > 0);
             owners.filter(|&&ix| table.flags(ix).is_master())
         };
         let answers = |&&ix: &&PeerIx| {
-            let asked = table.ping_sent(ix);
+            let ping_sent = table.ping_sent(ix);
             !table.flags(ix).is_failing()
-                && (asked.is_never() || (now - asked).times(2) < node_timeout)
+                && (ping_sent.is_never() || (now - ping_sent).times(2) < node_timeout)
         };
         masters().filter(answers).count() >= majority(masters().count())
     }
 
     /// Returns the reason for the cluster state, as of the last update.
     pub(super) fn coverage(&self) -> Coverage {
-        let Masters { all, reachable, .. } = self.masters.masters;
+        let MasterCounts { all, reachable, .. } = self.masters.masters;
         let table = &self.table;
         let mut owners = table.order().iter().filter(|&&ix| table.peer(ix).slot_count > 0);
         let unassigned = SLOTS - self.slots.assigned();
@@ -165,7 +165,7 @@ mod tests {
     use crate::wire::packet::MessageType;
 
     #[test]
-    fn a_restarted_master_is_ok_two_seconds_after_its_first_look_6_6() {
+    fn restarted_master_waits_two_seconds_6_6() {
         let mut lab = Lab::formed(3, 0, 15_000);
         let waited = lab.run_until(3_000, |lab| lab.node(0).bus.state_ok);
         assert!((2_000..2_210).contains(&waited), "{waited} ms");
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn the_size_stays_one_until_then_6_6() {
+    fn size_is_one_during_writable_delay_6_6() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(1_500);
         assert_eq!(lab.node(0).bus.size, 1);
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_in_fail_uncovers_its_slots_but_one_in_pfail_does_not_6_6() {
+    fn only_fail_breaks_slot_coverage_6_6() {
         for (flag, ok) in [(Flags::PFAIL, true), (Flags::FAIL, false)] {
             let mut lab = Lab::formed(3, 0, 3_000);
             lab.run(3_000);
@@ -255,14 +255,14 @@ mod tests {
     }
 
     #[test]
-    fn half_of_the_masters_do_not_serve_nor_do_less_6_6() {
-        let wrong = [(4, Defect::HalfIsAMajority), (3, Defect::MinoritiesServe)];
-        let right = wrong.map(|(masters, _)| (masters, None));
-        for (masters, defect) in right.into_iter().chain(wrong.map(|(m, defect)| (m, Some(defect))))
+    fn half_of_the_masters_is_a_minority_6_6() {
+        let with_defect = [(4, Defect::HalfIsAMajority), (3, Defect::MinoritiesServe)];
+        let without_defect = with_defect.map(|(masters, _)| (masters, None));
+        for (masters, defect) in without_defect.into_iter().chain(with_defect.map(|(m, defect)| (m, Some(defect))))
         {
             let mut lab = Lab::formed(masters, 0, 3_000);
             lab.run(3_000);
-            lab.mislead(defect);
+            lab.inject_defects(defect);
             for other in [1, 2] {
                 let peer = lab.peer(0, other);
                 lab.node(0).bus.table.set_flags(peer, Flags::PFAIL);
@@ -273,24 +273,24 @@ mod tests {
     }
 
     #[test]
-    fn a_master_that_does_not_wait_after_its_start_serves_at_once_6_6() {
-        for wrong in [false, true] {
+    fn defect_skips_writable_delay_6_6() {
+        for inject in [false, true] {
             let mut lab = Lab::formed(3, 0, 15_000);
             lab.run(3_000);
-            lab.mislead(wrong.then_some(Defect::RestartedMastersServeAtOnce));
+            lab.inject_defects(inject.then_some(Defect::RestartedMastersServeAtOnce));
             lab.kill(0);
             lab.boot(0);
             lab.run(300);
-            assert_eq!(lab.node(0).bus.state_ok, wrong);
+            assert_eq!(lab.node(0).bus.state_ok, inject);
         }
     }
 
     #[test]
-    fn a_master_that_does_not_wait_after_a_minority_serves_at_once_6_6() {
-        for wrong in [false, true] {
+    fn defect_skips_rejoin_delay_6_6() {
+        for inject in [false, true] {
             let mut lab = Lab::formed(3, 0, 15_000);
             lab.run(3_000);
-            lab.mislead(wrong.then_some(Defect::RejoiningMastersServeAtOnce));
+            lab.inject_defects(inject.then_some(Defect::RejoiningMastersServeAtOnce));
             let peers = [1, 2].map(|other| lab.peer(0, other));
             let mut change = |change: fn(&mut Node, PeerIx)| {
                 lab.act(0, |node, ctx| {
@@ -300,7 +300,7 @@ mod tests {
                 lab.node(0).bus.state_ok
             };
             assert!(!change(|node, ix| node.bus.table.set_flags(ix, Flags::PFAIL)));
-            assert_eq!(change(|node, ix| node.bus.table.clear_flags(ix, Flags::PFAIL)), wrong);
+            assert_eq!(change(|node, ix| node.bus.table.clear_flags(ix, Flags::PFAIL)), inject);
         }
     }
 
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_say_whether_the_cluster_is_ok_4_2() {
+    fn header_carries_cluster_state_4_2() {
         let mut lab = Lab::formed(3, 0, 3_000);
         assert!(!lab.message(0, MessageType::Ping).state_ok);
         lab.run(3_000);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::lab::{Lab, OPENING, id};
+use crate::lab::{Lab, START_TIME, id};
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Epoch, MessageType};
 
@@ -12,7 +12,7 @@ fn flags(lab: &mut Lab, node: usize, about: usize) -> Flags {
 }
 
 /// Makes `node` broadcast a FAIL message about `about`, whether or not it has failed.
-fn cry(lab: &mut Lab, node: usize, about: usize) {
+fn broadcast_fail(lab: &mut Lab, node: usize, about: usize) {
     let peer = lab.peer(node, about);
     lab.act(node, |node, ctx| {
         let body = Body::Fail(node.bus.table.node(peer));
@@ -21,7 +21,7 @@ fn cry(lab: &mut Lab, node: usize, about: usize) {
 }
 
 #[test]
-fn a_cluster_begins_down_with_a_size_of_one_and_nothing_counted_2_6() {
+fn initial_state_is_down_with_size_one_2_6() {
     let mut lab = Lab::alone(1);
     let bus = &lab.node(0).bus;
     assert_eq!((bus.current_epoch, bus.last_vote_epoch), (Epoch(0), Epoch(0)));
@@ -29,17 +29,17 @@ fn a_cluster_begins_down_with_a_size_of_one_and_nothing_counted_2_6() {
     assert_eq!(bus.slots.assigned(), 0);
     assert!(bus.slots.migrating.is_empty() && bus.slots.importing.is_empty());
     assert_eq!((bus.sent, bus.received), ([0; 11], [0; 11]));
-    assert!(!bus.manual_failover.runs());
+    assert!(!bus.manual_failover.in_progress());
     assert!(bus.info_text().contains("cluster_size:1\r\ncluster_current_epoch:0\r\n"));
 }
 
 #[test]
-fn a_fail_message_is_believed_from_anybody_and_a_pong_clears_it_15_9() {
+fn any_sender_sets_fail_and_pong_clears_it_15_9() {
     let mut lab = Lab::formed(3, 3, 1_000);
     lab.run(4_000);
     // A replica sends FAIL about another replica and a master, both of which are healthy.
-    cry(&mut lab, 4, 5);
-    cry(&mut lab, 4, 0);
+    broadcast_fail(&mut lab, 4, 5);
+    broadcast_fail(&mut lab, 4, 0);
     assert!(flags(&mut lab, 1, 5).any(Flags::FAIL), "FAIL should be set immediately");
     assert!(flags(&mut lab, 1, 0).any(Flags::FAIL));
     lab.run(1_500);
@@ -49,7 +49,7 @@ fn a_fail_message_is_believed_from_anybody_and_a_pong_clears_it_15_9() {
     // A master without a replica keeps its slots.
     let mut lab = Lab::formed(3, 0, 1_000);
     lab.run(4_000);
-    cry(&mut lab, 2, 0);
+    broadcast_fail(&mut lab, 2, 0);
     lab.run(1_900);
     assert!(flags(&mut lab, 1, 0).any(Flags::FAIL), "a master with slots has to wait");
     lab.run(1_000);
@@ -57,7 +57,7 @@ fn a_fail_message_is_believed_from_anybody_and_a_pong_clears_it_15_9() {
 }
 
 #[test]
-fn masters_wait_before_they_say_ok_and_replicas_do_not_15_10() {
+fn only_masters_delay_the_ok_state_15_10() {
     let mut lab = Lab::formed(3, 3, 1_000);
     lab.run(500);
     assert!(lab.node(3).bus.state_ok, "a replica should be ok after its first state update");
@@ -65,7 +65,7 @@ fn masters_wait_before_they_say_ok_and_replicas_do_not_15_10() {
     assert_eq!(lab.node(0).bus.size, 1, "a master should not have computed the size yet");
     assert_eq!(lab.node(3).bus.size, 3);
     lab.run_until(3_000, |lab| lab.node(0).bus.state_ok);
-    let since_boot = lab.now.0 / 1_000 - OPENING.0 / 1_000;
+    let since_boot = lab.now.0 / 1_000 - START_TIME.0 / 1_000;
     assert!((2_000..=2_250).contains(&since_boot), "{since_boot}");
     // After leaving a minority partition, a master waits for the rejoin delay.
     let mut lab = Lab::formed(3, 0, 1_000);
@@ -80,7 +80,7 @@ fn masters_wait_before_they_say_ok_and_replicas_do_not_15_10() {
 }
 
 #[test]
-fn slots_of_an_ex_master_are_nobodys_until_its_successor_claims_them_15_15() {
+fn demoted_master_slots_are_unassigned_until_claimed_15_15() {
     let mut lab = Lab::formed(3, 3, 1_000);
     lab.run(4_000);
     // Node 1 receives the old master's packets but not the new master's claim.
@@ -107,7 +107,7 @@ fn slots_of_an_ex_master_are_nobodys_until_its_successor_claims_them_15_15() {
 }
 
 #[test]
-fn an_election_of_the_cron_is_saved_before_votes_are_asked_for_0_4() {
+fn cron_election_is_saved_before_request_0_4() {
     let mut lab = Lab::formed(3, 3, 1_000);
     lab.run(4_000);
     lab.kill(0);
@@ -132,11 +132,11 @@ fn a_failover_passes_on_exactly_the_slots_of_the_old_master_8_6() {
         assert_eq!(table.peer(old).slot_count, 0);
         assert_eq!(table.peer(new).config_epoch, Epoch(4));
     }
-    assert!(!lab.node(3).bus.manual_failover.runs());
+    assert!(!lab.node(3).bus.manual_failover.in_progress());
 }
 
 #[test]
-fn a_fellow_replica_follows_the_winner_5_8_5() {
+fn sibling_replica_follows_winner_5_8_5() {
     let mut lab = Lab::formed(3, 6, 1_000);
     lab.run(4_000);
     lab.kill(0);
@@ -164,26 +164,26 @@ fn detection_takes_one_to_one_and_a_half_timeouts_6_2_1() {
 }
 
 #[test]
-fn an_old_master_that_comes_back_as_a_replica_is_cleared_before_its_new_role_is_known_6_5_3() {
+fn fail_is_cleared_before_role_update_6_5_3() {
     let mut lab = Lab::formed(3, 3, 15_000);
     lab.run(3_000);
     let old = lab.peer(1, 0);
     lab.node(1).bus.del_node_slots(old);
-    cry(&mut lab, 2, 0);
+    broadcast_fail(&mut lab, 2, 0);
     assert!(flags(&mut lab, 1, 0).any(Flags::FAIL));
     let mut pong = lab.message(0, MessageType::Pong);
     pong.flags = Flags::MYSELF | Flags::REPLICA;
     pong.replica_of = Some(lab.ids.intern(id(3)));
-    lab.hear_on_own_link(1, 0, &pong);
+    lab.deliver_as_reply(1, 0, &pong);
     let cleared = |what: &str| format!("Clear FAIL state for node {}: {what} is reachable", id(0));
-    let said = |text: String| lab.lines.iter().any(|line| line.text.starts_with(&text));
-    assert!(said(cleared("master without slots")));
-    assert!(!said(cleared("replica")));
+    let logged = |text: String| lab.lines.iter().any(|line| line.text.starts_with(&text));
+    assert!(logged(cleared("master without slots")));
+    assert!(!logged(cleared("replica")));
     assert_eq!(flags(&mut lab, 1, 0), Flags::REPLICA, "the same packet should update the role");
 }
 
 #[test]
-fn what_the_protocol_times_is_timed_by_a_fresh_clock_0_3_1() {
+fn protocol_timestamps_use_uncached_clock_0_3_1() {
     let mut lab = Lab::formed(3, 0, 15_000);
     lab.run(3_050);
     let peer = lab.peer(0, 1);
@@ -191,8 +191,8 @@ fn what_the_protocol_times_is_timed_by_a_fresh_clock_0_3_1() {
     assert!(lab.node(0).process.cached_time < now, "the cached clock should date from the last cron run");
     lab.node(0).bus.table.set_ping_sent(peer, now);
     let pong = lab.message(1, MessageType::Pong);
-    lab.hear_on_own_link(0, 1, &pong);
+    lab.deliver_as_reply(0, 1, &pong);
     assert_eq!(lab.node(0).bus.table.pong_received(peer), now);
-    cry(&mut lab, 2, 1);
+    broadcast_fail(&mut lab, 2, 1);
     assert_eq!(lab.node(0).bus.table.history(peer).fail_time, now);
 }

@@ -31,10 +31,10 @@ use sim_store::rules::{Defect, Rule};
 impl Bus {
     /// Returns true if the master that this node replaced by a takeover may still be voting for the
     /// same shard (`takeovers-have-no-vote`).
-    fn may_have_a_double(&self) -> bool {
+    fn old_master_may_vote(&self) -> bool {
         let follows_me = |old| self.table.peer(old).replica_of() == Some(self.myself);
         self.rules.version.has(Rule::TakeoversHaveNoVote)
-            && self.taken_from.is_some_and(|old| !follows_me(old))
+            && self.takeover_target.is_some_and(|old| !follows_me(old))
     }
 
     /// Handles FAILOVER_AUTH_REQUEST by granting the vote or logging the reason for refusing it
@@ -43,13 +43,13 @@ impl Bus {
         let to = self.table.node(from);
         let replica = ctx.ids.id(to);
         if self.table.peer(from).replica_of() == Some(self.myself) {
-            self.heir_asked = Some((to, ctx.now.millis()));
+            self.replica_vote_request = Some((to, ctx.now.millis()));
         }
         let has_slots = self.table.peer(self.myself).slot_count > 0;
         if !self.is_master()
             || !has_slots
-            || self.may_have_a_double()
-            || self.was_cut_off(ctx, Rule::MinoritiesDoNotVote)
+            || self.old_master_may_vote()
+            || self.was_recently_isolated(ctx, Rule::MinoritiesDoNotVote)
         {
             return;
         }
@@ -93,8 +93,8 @@ impl Bus {
         {
             return Err(Denial::JustStarted);
         }
-        let is_spent = !self.rules.defects.has(Defect::TwoVotesInAnEpoch);
-        if is_spent && self.last_vote_epoch == self.current_epoch {
+        let limits_votes = !self.rules.defects.has(Defect::TwoVotesInAnEpoch);
+        if limits_votes && self.last_vote_epoch == self.current_epoch {
             return Err(Denial::AlreadyVoted);
         }
         if table.flags(from).is_master() {
@@ -108,7 +108,7 @@ impl Bus {
         let is_repeated =
             request.force_ack && self.rules.version.has(Rule::OrderedElectionsAreRepeated);
         if let Some(spacing) = ctx.config.timing().vote_spacing()
-            && is_spent
+            && limits_votes
             && !is_repeated
             && since < spacing
         {
@@ -126,10 +126,10 @@ impl Bus {
             Denial::OldRequest(epoch) => BusLine::OldRequest { to, epoch, current },
             Denial::AlreadyVoted => BusLine::AlreadyVoted { to, epoch: current },
             Denial::JustStarted => BusLine::NotSafeToVote { to },
-            Denial::IsMaster => BusLine::MasterAsks { to, epoch: request.current_epoch },
+            Denial::IsMaster => BusLine::RequesterIsMaster { to, epoch: request.current_epoch },
             Denial::MasterUnknown => BusLine::MasterUnknown { to, epoch: request.current_epoch },
             Denial::MasterUp => BusLine::MasterUp { to, epoch: request.current_epoch },
-            Denial::TooSoon(rest) => BusLine::VotedLately { to, rest },
+            Denial::TooSoon(remaining) => BusLine::VotedRecently { to, rest: remaining },
             Denial::OldSlot(slot, newer) => {
                 BusLine::OldSlot { to, slot, newer, epoch: request.config_epoch }
             }
@@ -165,7 +165,7 @@ mod tests {
 
     /// Returns a cluster in which all other nodes have marked master 0 as FAIL, and a vote request
     /// from its replica 3.
-    fn ballot() -> (Lab, Packet) {
+    fn failed_master_and_request() -> (Lab, Packet) {
         let mut lab = Lab::formed(3, 3, 1_000);
         lab.run(4_000);
         for node in 1..6 {
@@ -194,8 +194,8 @@ mod tests {
     }
 
     #[test]
-    fn a_vote_is_saved_before_it_is_sent_and_noted_8_4_7() {
-        let (mut lab, request) = ballot();
+    fn vote_is_saved_and_recorded_8_4_7() {
+        let (mut lab, request) = failed_master_and_request();
         let (saves, master) = (lab.saves.len(), lab.peer(1, 0));
         assert_eq!(
             ask(&mut lab, &request),
@@ -209,10 +209,10 @@ mod tests {
     }
 
     #[test]
-    fn a_vote_is_remembered_after_a_crash_only_if_it_was_saved_8_4_7() {
-        for (wrong, remembered) in [(false, Epoch(9)), (true, Epoch(0))] {
-            let (mut lab, request) = ballot();
-            lab.mislead(wrong.then_some(Defect::VotesAreNotSaved));
+    fn only_saved_vote_survives_crash_8_4_7() {
+        for (inject, remembered) in [(false, Epoch(9)), (true, Epoch(0))] {
+            let (mut lab, request) = failed_master_and_request();
+            lab.inject_defects(inject.then_some(Defect::VotesAreNotSaved));
             assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
             assert_eq!(lab.count(1, 3, MessageType::AuthAck), 1);
             lab.kill(1);
@@ -222,8 +222,8 @@ mod tests {
     }
 
     #[test]
-    fn the_tests_before_a_vote_come_in_this_order_8_4() {
-        let (mut lab, request) = ballot();
+    fn vote_checks_run_in_order_8_4() {
+        let (mut lab, request) = failed_master_and_request();
         let (replica, master) = (lab.peer(1, 3), lab.peer(1, 0));
         let now = lab.now.millis();
         // Start with every check failing, then fix them one at a time to expose the next reason.
@@ -256,18 +256,18 @@ mod tests {
     }
 
     #[test]
-    fn who_forgets_its_votes_has_one_for_everybody_8_4() {
-        let (mut lab, request) = ballot();
+    fn defect_allows_two_votes_per_epoch_8_4() {
+        let (mut lab, request) = failed_master_and_request();
         let granted = "Failover auth granted";
         assert!(ask(&mut lab, &request).starts_with(granted));
         assert!(ask(&mut lab, &request).starts_with("Failover auth denied"));
-        lab.mislead([Defect::TwoVotesInAnEpoch]);
+        lab.inject_defects([Defect::TwoVotesInAnEpoch]);
         assert!(ask(&mut lab, &request).starts_with(granted));
     }
 
     #[test]
-    fn who_has_no_vote_keeps_silent_8_4_1() {
-        let (mut lab, request) = ballot();
+    fn non_voters_ignore_requests_silently_8_4_1() {
+        let (mut lab, request) = failed_master_and_request();
         lab.act(1, |node, _| node.bus.del_node_slots(node.bus.myself));
         assert_eq!(ask(&mut lab, &request), "");
         let from = lab.peer(4, 3);
@@ -278,15 +278,15 @@ mod tests {
     }
 
     #[test]
-    fn who_has_asked_for_votes_has_none_for_a_rival_8_4_3() {
+    fn candidate_does_not_vote_in_its_own_epoch_8_4_3() {
         for (version, votes) in
             [(Version::default(), 1), (Version::default().with(Rule::CandidatesHaveVoted), 0)]
         {
-            let (mut lab, mut request) = ballot();
-            lab.follow_version(version);
+            let (mut lab, mut request) = failed_master_and_request();
+            lab.set_version(version);
             // Node 4 wins an election, and node 3 asks it for a vote in the same epoch.
             lab.act(4, |node, ctx| {
-                node.with_bus(ctx, |bus, ctx| bus.ask_for_votes(ctx));
+                node.with_bus(ctx, |bus, ctx| bus.request_votes(ctx));
                 node.with_bus(ctx, |bus, ctx| bus.replace_my_master(ctx, true));
             });
             request.current_epoch = lab.node(4).bus.current_epoch;
@@ -297,14 +297,14 @@ mod tests {
     }
 
     #[test]
-    fn a_master_that_was_in_a_minority_may_have_no_vote_yet() {
+    fn recently_isolated_master_withholds_vote() {
         for (version, since, votes) in [
             (Version::default(), 0, 1),
             (Version::default().with(Rule::MinoritiesDoNotVote), 0, 0),
             (Version::default().with(Rule::MinoritiesDoNotVote), 500, 1),
         ] {
-            let (mut lab, request) = ballot();
-            lab.follow_version(version);
+            let (mut lab, request) = failed_master_and_request();
+            lab.set_version(version);
             lab.node(1).bus.among_minority = lab.now.millis() - Millis(since);
             ask(&mut lab, &request);
             assert_eq!(lab.count(1, 3, MessageType::AuthAck), votes);
@@ -312,22 +312,22 @@ mod tests {
     }
 
     #[test]
-    fn a_master_that_has_not_voted_may_be_asked_again() {
+    fn request_is_resent_only_to_non_voters() {
         for (version, repeats) in [
             (Version::default(), false),
             (Version::default().with(Rule::RequestsAreRepeated), true),
         ] {
             // Only one of the other masters votes.
-            let (mut lab, _) = ballot();
-            lab.follow_version(version);
-            lab.on_bus(3, |bus, ctx| bus.ask_for_votes(ctx));
+            let (mut lab, _) = failed_master_and_request();
+            lab.set_version(version);
+            lab.on_bus(3, |bus, ctx| bus.request_votes(ctx));
             let voter = lab.peer(3, 1);
             let voter = lab.node(3).bus.table.node(voter);
             for _ in 0..12 {
                 lab.now = lab.now + Span::millis(100);
                 lab.act(3, |node, ctx| {
                     node.bus.election.votes = vec![voter];
-                    node.with_bus(ctx, |bus, ctx| bus.ask_again(ctx));
+                    node.with_bus(ctx, |bus, ctx| bus.resend_vote_request(ctx));
                 });
             }
             assert_eq!(lab.count(3, 1, MessageType::AuthRequest), 1);
@@ -336,26 +336,26 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_was_just_voted_for_is_not_forgotten_by_hearsay() {
+    fn gossip_does_not_forget_recent_candidate() {
         for (version, is_known) in [
             (Version::default(), false),
             (Version::default().with(Rule::OwnersAreNotForgotten), true),
         ] {
-            let (mut lab, request) = ballot();
-            lab.follow_version(version);
+            let (mut lab, request) = failed_master_and_request();
+            lab.set_version(version);
             assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
             let replica = lab.peer(1, 3);
             let replica = lab.node(1).bus.table.node(replica);
             let mut news = *lab.message(5, MessageType::Ping);
             news.gossip.extensions.forgotten = vec![(replica, 60)];
-            lab.on_bus(1, |bus, ctx| bus.forget_as_told(ctx, &news));
+            lab.on_bus(1, |bus, ctx| bus.apply_forgotten_nodes(ctx, &news));
             assert_eq!(lab.find(1, 3).is_some(), is_known);
         }
     }
 
     #[test]
-    fn a_forced_request_gets_a_vote_although_the_master_is_up_8_4_4() {
-        let (mut lab, mut request) = ballot();
+    fn force_ack_gets_vote_while_master_is_up_8_4_4() {
+        let (mut lab, mut request) = failed_master_and_request();
         let master = lab.peer(1, 0);
         lab.node(1).bus.table.clear_flags(master, Flags::FAIL);
         request.force_ack = true;
@@ -363,8 +363,8 @@ mod tests {
     }
 
     #[test]
-    fn two_votes_about_one_master_are_two_timeouts_apart_but_a_restart_forgets_that_15_38() {
-        let (mut lab, mut request) = ballot();
+    fn vote_spacing_is_lost_on_restart_15_38() {
+        let (mut lab, mut request) = failed_master_and_request();
         assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
         request.current_epoch = Epoch(10);
         let wait = "can't vote about this master before 2000 milliseconds";
@@ -380,13 +380,13 @@ mod tests {
     }
 
     #[test]
-    fn valkey_8_has_no_time_between_two_votes_about_one_master_8_4_5() {
+    fn valkey_8_has_no_vote_spacing_8_4_5() {
         let valkeys = Version::default().with(Rule::VotesAreNotSpaced);
         let too_soon = denied("can't vote about this master before 2000 milliseconds");
         let granted = format!("Failover auth granted to {} for epoch 10", id(3));
         for (version, answer) in [(Version::default(), too_soon), (valkeys, granted)] {
-            let (mut lab, mut request) = ballot();
-            lab.follow_version(version);
+            let (mut lab, mut request) = failed_master_and_request();
+            lab.set_version(version);
             assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
             assert_eq!(ask(&mut lab, &request), denied("already voted for epoch 9"));
             request.current_epoch = Epoch(10);
@@ -395,8 +395,8 @@ mod tests {
     }
 
     #[test]
-    fn votes_are_counted_without_asking_who_gave_one_before_5_10() {
-        let (mut lab, _) = ballot();
+    fn duplicate_votes_are_counted_5_10() {
+        let (mut lab, _) = failed_master_and_request();
         let voter = lab.peer(3, 1);
         let mut ack = *lab.on_bus(1, |bus, ctx| bus.message(ctx, MessageType::AuthAck));
         let replica = lab.peer(3, 4);
@@ -417,11 +417,11 @@ mod tests {
     }
 
     #[test]
-    fn a_vote_that_arrives_before_the_request_may_be_void() {
+    fn rule_ignores_vote_before_request() {
         for (version, expected) in
             [(Version::default(), 1), (Version::default().with(Rule::VotesNeedARequest), 0)]
         {
-            let (mut lab, _) = ballot();
+            let (mut lab, _) = failed_master_and_request();
             let voter = lab.peer(3, 1);
             let ack = *lab.on_bus(1, |bus, ctx| bus.message(ctx, MessageType::AuthAck));
             lab.node(3).bus.rules.version = version;

@@ -54,7 +54,7 @@ impl Node {
             self.log(ctx, Level::Verbose, format_args!("Accepted {address}"));
         }
         if self.admits_another() {
-            self.clients.enter(client, ctx.now.secs());
+            self.clients.get_or_insert(client, ctx.now.secs());
         } else {
             self.clients.send(ctx, client, Reply::Error(self.refusal().to_owned()), true);
             ctx.out.effects.push(Effect::CloseClient(client));
@@ -67,7 +67,7 @@ impl Node {
         self.log(ctx, Level::Verbose, text);
         if self.admits_another() {
             let registration = self.clients.register(ctx.now.secs());
-            self.replication.add_caller(end, registration);
+            self.replication.add_pending_replica(end, registration);
         } else {
             ctx.out.effects.push(Effect::ReplSend(end.id, ReplMessage::Refused(self.refusal())));
             ctx.out.effects.push(Effect::ReplClose(end.id));
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn who_comes_when_there_is_no_place_is_told_and_closed_1_2() {
+    fn client_over_maxclients_is_rejected_1_2() {
         let mut lab = Lab::alone(1);
         assert_eq!(lab.ask(0, "CONFIG SET maxclients 2"), Reply::ok());
         assert_eq!(accept(&mut lab, OTHER), []);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn links_of_the_bus_count_and_are_never_refused() {
+    fn bus_links_count_but_are_never_rejected() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.ask(0, "CONFIG SET maxclients 5");
         assert_eq!(lab.node(0).cluster_connections(), 4);
@@ -121,24 +121,24 @@ mod tests {
     }
 
     #[test]
-    fn comings_and_goings_are_logged_if_loglevel_says_so() {
+    fn connections_are_logged_at_verbose_level() {
         let mut lab = Lab::alone(1);
         lab.ask(0, "CONFIG SET loglevel debug");
         lab.node(0).keys.insert_string(b"{b}1", b"v");
-        lab.forget_records();
+        lab.clear_records();
         accept(&mut lab, OTHER);
         lab.input(0, Input::ClientGone(OTHER));
         lab.run(5_000);
-        let said = |level| {
+        let logged = |level| {
             let own = lab.lines.iter().filter(|line| line.level == level);
             own.map(|line| line.text.clone()).collect::<Vec<_>>()
         };
-        let [accepted, gone, keys] = &said(Level::Verbose)[..] else { panic!("{:?}", lab.lines) };
+        let [accepted, closed, keys] = &logged(Level::Verbose)[..] else { panic!("{:?}", lab.lines) };
         assert!(accepted.starts_with("Accepted 127.0.0.1:"), "{accepted}");
-        assert_eq!(gone, "Client closed connection");
+        assert_eq!(closed, "Client closed connection");
         assert_eq!(keys, "DB 0: 1 keys (0 volatile) in 4 slots HT.");
         let clients = "1 clients connected (0 replicas), 2624000 bytes in use".to_owned();
-        assert!(said(Level::Debug).contains(&clients));
+        assert!(logged(Level::Debug).contains(&clients));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use crate::clients::pubsub::{self, Subscriptions};
 use crate::clients::slot_traffic::SlotTraffics;
 use crate::clients::tracking::{ClientTracking, TrackedKeys};
 use crate::effect::LinkId;
-use sim_store::commands::blocking::{KeyWait, Popping, Reading, ScorePopping};
+use sim_store::commands::blocking::{KeyWait, ListPop, StreamReadRequest, SortedSetPop};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::resp::Args;
 use sim_store::rules::version::Release;
@@ -25,17 +25,17 @@ const INTERNAL_CLIENTS: ByRelease<u64> =
 pub struct Clients {
     by_link: BTreeMap<LinkId, Client>,
     /// The client whose command was executed most recently.
-    pub(crate) speaks: Option<LinkId>,
+    pub(crate) current: Option<LinkId>,
     /// The number of client IDs allocated, including those of replicas, masters and internal
     /// clients.
-    ids_given: u64,
+    last_id: u64,
     /// The clients watching each key (WATCH).
     watchers: BTreeMap<Vec<u8>, Vec<LinkId>>,
     pub(crate) subscriptions: Subscriptions,
     /// The active client pause, if any (§8.5.3).
     pub(crate) pause: Option<Pause>,
     /// True while writes are paused for the final step of an atomic slot migration.
-    pub(crate) hands_over: bool,
+    pub(crate) paused_for_migration: bool,
     /// The end time of the latest pause. Unpausing does not reset it (fixed in Redis 6.2.8), so a
     /// later, shorter pause lasts until the earlier deadline.
     pause_end: Millis,
@@ -55,9 +55,9 @@ pub struct Clients {
     /// Keys with blocked clients that the current command has modified.
     pub(crate) ready: Vec<Vec<u8>>,
     /// The ID of the last client that the cron visited.
-    pub(crate) last_looked_at: u64,
+    pub(crate) cron_cursor: u64,
     /// The MIGRATE command that is waiting for a reply from its target.
-    pub(crate) awaited: Option<Box<PendingMigrate>>,
+    pub(crate) pending_migrate: Option<Box<PendingMigrate>>,
 }
 
 /// The commands affected by a client pause.
@@ -144,11 +144,11 @@ pub struct Client {
 
 /// The client flags needed to decide whether a command may run.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Standing {
+pub(crate) struct ClientFlags {
     pub(crate) asking: bool,
     pub(crate) readonly: bool,
     /// True for a RESP2 client in subscriber mode.
-    pub(crate) listens: bool,
+    pub(crate) is_subscriber: bool,
     pub(crate) in_transaction: bool,
 }
 
@@ -191,11 +191,11 @@ pub enum Block {
     /// The client's script is still running.
     Script,
     /// A blocking list command, such as BLPOP.
-    List(Popping),
+    List(ListPop),
     /// A blocking sorted set command, such as BZPOPMIN.
-    SortedSet(ScorePopping),
+    SortedSet(SortedSetPop),
     /// A blocking stream read, such as XREAD.
-    Stream(Reading),
+    Stream(StreamReadRequest),
 }
 
 /// The replica acknowledgements that a blocked client is waiting for.
@@ -250,7 +250,7 @@ impl Clients {
     /// Creates an empty registry. The first IDs are reserved for the release's internal clients.
     pub(crate) fn of(release: Release, password: &str) -> Clients {
         let own = INTERNAL_CLIENTS.get(release);
-        Clients { ids_given: own, acl: AclUsers::new(release, password), ..Clients::default() }
+        Clients { last_id: own, acl: AclUsers::new(release, password), ..Clients::default() }
     }
 
     #[must_use]
@@ -260,12 +260,12 @@ impl Clients {
 
     /// Allocates a client ID for a replication connection.
     pub(crate) fn register(&mut self, now: i64) -> Registration {
-        Registration::next(&mut self.ids_given, now)
+        Registration::next(&mut self.last_id, now)
     }
 
     /// Returns the state of a client, creating it for a new connection.
-    pub(crate) fn enter(&mut self, link: LinkId, now: i64) -> &mut Client {
-        let (ids_given, acl) = (&mut self.ids_given, &self.acl);
+    pub(crate) fn get_or_insert(&mut self, link: LinkId, now: i64) -> &mut Client {
+        let (ids_given, acl) = (&mut self.last_id, &self.acl);
         self.by_link.entry(link).or_insert_with(|| {
             let registration = Registration::next(ids_given, now);
             let user = acl.is_open().then(|| DEFAULT_USER.to_vec());
@@ -274,7 +274,7 @@ impl Clients {
     }
 
     /// Returns the user that a new connection starts as, or `None` if it must authenticate first.
-    pub(crate) fn first_user(&self) -> Option<Vec<u8>> {
+    pub(crate) fn initial_user(&self) -> Option<Vec<u8>> {
         self.acl.is_open().then(|| DEFAULT_USER.to_vec())
     }
 
@@ -292,18 +292,18 @@ impl Clients {
         self.by_link.iter().map(|(link, client)| (*link, client))
     }
 
-    pub(crate) fn leave(&mut self, link: LinkId) {
+    pub(crate) fn remove(&mut self, link: LinkId) {
         self.ports.remove(&link);
-        self.stop_watching(link);
+        self.stop_tracking_and_monitoring(link);
         self.unwatch(link);
         self.unblock(link);
         if let Some(client) = self.by_link.remove(&link) {
-            self.subscriptions.leave(link, &client);
+            self.subscriptions.remove_client(link, &client);
         }
     }
 
     /// Turns off tracking and MONITOR mode for a client.
-    pub(crate) fn stop_watching(&mut self, link: LinkId) {
+    pub(crate) fn stop_tracking_and_monitoring(&mut self, link: LinkId) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
         if client.tracking.take().is_some() {
             self.tracked.clients -= 1;
@@ -339,11 +339,11 @@ impl Clients {
             self.tracked.note(key);
         }
         if !self.blocked.is_empty() || !self.watchers.is_empty() {
-            self.touch_awaited(key);
+            self.touch_watched_or_blocked(key);
         }
     }
 
-    fn touch_awaited(&mut self, key: &[u8]) {
+    fn touch_watched_or_blocked(&mut self, key: &[u8]) {
         if self.blocked.contains_key(key) && !self.ready.iter().any(|ready| ready == key) {
             self.ready.push(key.to_vec());
         }
@@ -382,7 +382,7 @@ impl Clients {
     }
 
     /// Returns true if any client is blocked on a key.
-    pub(crate) fn wait_for_keys(&self) -> bool {
+    pub(crate) fn any_blocked_on_keys(&self) -> bool {
         !self.blocked.is_empty()
     }
 
@@ -392,19 +392,19 @@ impl Clients {
 
     /// Pauses clients until the given time. A new pause never weakens or shortens an existing one
     /// (§8.5.3).
-    pub(crate) fn pause(&mut self, until: Millis, what: Pause) {
-        self.pause = self.pause.max(Some(what));
+    pub(crate) fn pause(&mut self, until: Millis, kind: Pause) {
+        self.pause = self.pause.max(Some(kind));
         self.pause_end = self.pause_end.max(until);
     }
 
     /// Returns true if no client is blocked and no pause is active.
-    pub(crate) fn are_quiet(&self) -> bool {
-        self.held_back().is_none() && self.waiting.is_empty() && !self.wait_for_keys()
+    pub(crate) fn is_idle(&self) -> bool {
+        self.effective_pause().is_none() && self.waiting.is_empty() && !self.any_blocked_on_keys()
     }
 
     /// Returns the pause in effect, including one caused by a slot migration.
-    pub(crate) fn held_back(&self) -> Option<Pause> {
-        self.pause.max(self.hands_over.then_some(Pause::Writes))
+    pub(crate) fn effective_pause(&self) -> Option<Pause> {
+        self.pause.max(self.paused_for_migration.then_some(Pause::Writes))
     }
 
     /// Ends the pause early and resets its deadline.
@@ -418,23 +418,23 @@ impl Clients {
         if self.pause_end < now {
             self.pause = None;
         }
-        self.held_back().is_some()
+        self.effective_pause().is_some()
     }
 }
 
 impl Client {
-    pub(crate) fn standing(&self) -> Standing {
-        Standing {
+    pub(crate) fn flags(&self) -> ClientFlags {
+        ClientFlags {
             asking: self.asking,
             readonly: self.readonly,
-            listens: self.listens() && !self.speaks_resp3,
+            is_subscriber: self.is_subscribed() && !self.speaks_resp3,
             in_transaction: self.transaction.is_some(),
         }
     }
 
     /// Returns true if the client has any subscription.
     #[must_use]
-    pub fn listens(&self) -> bool {
+    pub fn is_subscribed(&self) -> bool {
         self.subscriptions() > 0 || !self.shard_channels.is_empty()
     }
 

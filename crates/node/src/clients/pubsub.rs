@@ -10,19 +10,19 @@ use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::text::glob;
 
-pub(crate) type Listeners = BTreeMap<Vec<u8>, Vec<LinkId>>;
+pub(crate) type Subscribers = BTreeMap<Vec<u8>, Vec<LinkId>>;
 
 /// The subscribers of each channel and pattern, in subscription order.
 #[derive(Debug, Clone, Default)]
 pub struct Subscriptions {
-    pub channels: Listeners,
-    pub patterns: Listeners,
-    pub shard_channels: Listeners,
+    pub channels: Subscribers,
+    pub patterns: Subscribers,
+    pub shard_channels: Subscribers,
 }
 
 impl Subscriptions {
     /// Removes all subscriptions of a client.
-    pub(crate) fn leave(&mut self, link: LinkId, client: &Client) {
+    pub(crate) fn remove_client(&mut self, link: LinkId, client: &Client) {
         for channel in &client.channels {
             remove(&mut self.channels, channel, link);
         }
@@ -35,12 +35,12 @@ impl Subscriptions {
     }
 }
 
-pub(crate) fn add(listeners: &mut Listeners, name: &[u8], link: LinkId) {
+pub(crate) fn add(listeners: &mut Subscribers, name: &[u8], link: LinkId) {
     listeners.entry(name.to_vec()).or_default().push(link);
 }
 
 /// Removes a subscriber, and drops the entry if it was the last one.
-pub(crate) fn remove(listeners: &mut Listeners, name: &[u8], link: LinkId) {
+pub(crate) fn remove(listeners: &mut Subscribers, name: &[u8], link: LinkId) {
     if let Some(links) = listeners.get_mut(name) {
         links.retain(|&other| other != link);
         if links.is_empty() {

@@ -5,8 +5,8 @@
 //! sent to the wrong node, as in Redis.
 
 use crate::Node;
-use crate::clients::client::Standing;
-use crate::clients::command::{Spec, Traits, is_about_shard_channels, transaction};
+use crate::clients::client::ClientFlags;
+use crate::clients::command::{Spec, CommandFlags, is_about_shard_channels, transaction};
 use crate::clients::endpoint::EndpointKind;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
@@ -36,7 +36,7 @@ pub enum Redirect {
 
 /// A summary of a command's keys, used to decide on a redirect.
 #[derive(Debug, Default)]
-struct KeyFacts<'a> {
+struct KeySummary<'a> {
     first: &'a [u8],
     /// The slot of the first key and its owner.
     target: Option<(Slot, PeerIx)>,
@@ -60,14 +60,14 @@ impl Redirect {
             Redirect::DownForWrites => {
                 "CLUSTERDOWN The cluster is down and only accepts read commands"
             }
-            Redirect::Moved(slot, to) => return pointer("MOVED", slot, to, node, ctx),
-            Redirect::Ask(slot, to) => return pointer("ASK", slot, to, node, ctx),
+            Redirect::Moved(slot, to) => return format_redirect("MOVED", slot, to, node, ctx),
+            Redirect::Ask(slot, to) => return format_redirect("ASK", slot, to, node, ctx),
         };
         fixed.to_owned()
     }
 }
 
-fn pointer(code: &str, slot: Slot, to: PeerIx, node: &Node, ctx: &Ctx<'_>) -> String {
+fn format_redirect(code: &str, slot: Slot, to: PeerIx, node: &Node, ctx: &Ctx<'_>) -> String {
     let port = ctx.ids.endpoint(node.bus.table.endpoint(to)).port;
     let name = EndpointKind::preferred(&node.config).name(node, ctx, to);
     format!("{code} {slot} {name}:{port}")
@@ -78,7 +78,7 @@ fn pointer(code: &str, slot: Slot, to: PeerIx, node: &Node, ctx: &Ctx<'_>) -> St
 pub(crate) fn check(
     node: &mut Node,
     client: LinkId,
-    standing: Standing,
+    flags: ClientFlags,
     spec: &'static Spec,
     args: &[Vec<u8>],
     ctx: &mut Ctx<'_>,
@@ -87,23 +87,23 @@ pub(crate) fn check(
         return Ok(None);
     }
     let queue;
-    let mut keys = KeyFacts::default();
+    let mut keys = KeySummary::default();
     if spec.name == "exec" {
         queue = transaction::queue(node, client);
         for (queued, args) in &queue {
-            look_at(node, queued, args, &mut keys, ctx)?;
+            collect_keys(node, queued, args, &mut keys, ctx)?;
         }
     } else {
-        look_at(node, spec, args, &mut keys, ctx)?;
+        collect_keys(node, spec, args, &mut keys, ctx)?;
     }
     let Some(target) = keys.target else { return Ok(None) };
-    decide(node, client, standing, spec, &keys, target)?;
+    decide(node, client, flags, spec, &keys, target)?;
     Ok(Some(target.0))
 }
 
 /// Returns the redirect for a blocked client whose key is no longer served here (§11.13). If
 /// `reads` is set, a READONLY client may stay blocked on a replica.
-pub(crate) fn of_waiting(node: &Node, key: &[u8], reads: bool) -> Option<Redirect> {
+pub(crate) fn for_blocked_client(node: &Node, key: &[u8], reads: bool) -> Option<Redirect> {
     if !node.in_cluster_mode() {
         return None;
     }
@@ -121,11 +121,11 @@ pub(crate) fn of_waiting(node: &Node, key: &[u8], reads: bool) -> Option<Redirec
 }
 
 /// Adds the keys of one command to the summary (§11.2).
-fn look_at<'a>(
+fn collect_keys<'a>(
     node: &mut Node,
     spec: &Spec,
     args: &'a [Vec<u8>],
-    keys: &mut KeyFacts<'a>,
+    keys: &mut KeySummary<'a>,
     ctx: &mut Ctx<'_>,
 ) -> Result<(), Redirect> {
     for at in spec.key_positions(args) {
@@ -159,9 +159,9 @@ fn look_at<'a>(
 fn decide(
     node: &Node,
     client: LinkId,
-    standing: Standing,
+    flags: ClientFlags,
     spec: &Spec,
-    keys: &KeyFacts<'_>,
+    keys: &KeySummary<'_>,
     (slot, owner): (Slot, PeerIx),
 ) -> Result<(), Redirect> {
     let is_channel = is_about_shard_channels(spec);
@@ -174,7 +174,7 @@ fn decide(
         if !node.config.allow_reads_when_down {
             return Err(Redirect::Down);
         }
-        if spec.traits.any(Traits::WRITE) {
+        if spec.flags.any(CommandFlags::WRITE) {
             return Err(Redirect::DownForWrites);
         }
     }
@@ -187,16 +187,16 @@ fn decide(
         let is_split = keys.present && node.bus.rules.version.has(Rule::SplitKeysWait);
         return Err(if is_split { Redirect::TryAgain } else { Redirect::Ask(slot, target) });
     }
-    if keys.importing && (standing.asking || spec.traits.any(Traits::ASKING)) {
+    if keys.importing && (flags.asking || spec.flags.any(CommandFlags::ASKING)) {
         return if keys.multiple && keys.missing { Err(Redirect::TryAgain) } else { Ok(()) };
     }
     if owner == node.bus.myself {
         let is_trimming = node.slot_migration.is_trimming(slot);
         return if is_trimming { Err(Redirect::Trimming) } else { Ok(()) };
     }
-    if (standing.readonly || is_channel)
+    if (flags.readonly || is_channel)
         && node.bus.my_master() == Some(owner)
-        && !transaction::traits(node, client, spec).any(Traits::WRITE)
+        && !transaction::traits(node, client, spec).any(CommandFlags::WRITE)
     {
         return Ok(());
     }
@@ -218,7 +218,7 @@ mod tests {
         lab
     }
 
-    fn said(lab: &mut Lab, node: usize, words: &str) -> String {
+    fn reply_text(lab: &mut Lab, node: usize, words: &str) -> String {
         match lab.ask(node, words) {
             Reply::Status(text) | Reply::Error(text) => text,
             Reply::Bulk(bytes) => String::from_utf8(bytes).unwrap(),
@@ -232,37 +232,37 @@ mod tests {
 
     /// Starts migrating slot 3300 from node 0 to node 1.
     fn open_slot(lab: &mut Lab) {
-        assert_eq!(said(lab, 0, &format!("CLUSTER SETSLOT 3300 MIGRATING {}", id(1))), OK);
-        assert_eq!(said(lab, 1, &format!("CLUSTER SETSLOT 3300 IMPORTING {}", id(0))), OK);
+        assert_eq!(reply_text(lab, 0, &format!("CLUSTER SETSLOT 3300 MIGRATING {}", id(1))), OK);
+        assert_eq!(reply_text(lab, 1, &format!("CLUSTER SETSLOT 3300 IMPORTING {}", id(0))), OK);
     }
 
     #[test]
-    fn the_owner_serves_and_others_point_to_it_11_8() {
+    fn non_owner_replies_moved_11_8() {
         let mut lab = formed();
-        assert_eq!(said(&mut lab, 0, "SET {b} v"), OK);
-        assert_eq!(said(&mut lab, 1, "GET {b}"), "MOVED 3300 10.0.0.1:7000");
-        assert_eq!(said(&mut lab, 0, "GET {a}"), "MOVED 15495 10.0.0.3:7000");
+        assert_eq!(reply_text(&mut lab, 0, "SET {b} v"), OK);
+        assert_eq!(reply_text(&mut lab, 1, "GET {b}"), "MOVED 3300 10.0.0.1:7000");
+        assert_eq!(reply_text(&mut lab, 0, "GET {a}"), "MOVED 15495 10.0.0.3:7000");
     }
 
     #[test]
     fn keys_must_be_in_one_slot_11_2() {
         let mut lab = formed();
         let crossed = "CROSSSLOT Keys in request don't hash to the same slot";
-        assert_eq!(said(&mut lab, 0, "MSET {b}1 v {a}1 v"), crossed);
-        assert_eq!(said(&mut lab, 2, "DEL {b} {a}"), crossed);
-        assert_eq!(said(&mut lab, 0, "MSET {b}1 v {b}2 v"), OK);
+        assert_eq!(reply_text(&mut lab, 0, "MSET {b}1 v {a}1 v"), crossed);
+        assert_eq!(reply_text(&mut lab, 2, "DEL {b} {a}"), crossed);
+        assert_eq!(reply_text(&mut lab, 0, "MSET {b}1 v {b}2 v"), OK);
         assert_eq!(lab.ask(0, "DEL {b}1 {b}1"), Reply::Int(1));
     }
 
     #[test]
-    fn a_slot_without_owner_is_not_served_even_if_all_is_down_11_10() {
+    fn unassigned_slot_error_precedes_clusterdown_11_10() {
         let mut lab = formed();
-        assert_eq!(said(&mut lab, 0, "CLUSTER DELSLOTS 15495"), OK);
-        assert_eq!(said(&mut lab, 0, "GET {a}"), "CLUSTERDOWN Hash slot not served");
-        assert_eq!(said(&mut lab, 0, "GET {b}"), "CLUSTERDOWN The cluster is down");
+        assert_eq!(reply_text(&mut lab, 0, "CLUSTER DELSLOTS 15495"), OK);
+        assert_eq!(reply_text(&mut lab, 0, "GET {a}"), "CLUSTERDOWN Hash slot not served");
+        assert_eq!(reply_text(&mut lab, 0, "GET {b}"), "CLUSTERDOWN The cluster is down");
         let crossed = "CROSSSLOT Keys in request don't hash to the same slot";
-        assert_eq!(said(&mut lab, 0, "MGET {b} {a}"), crossed);
-        assert_eq!(said(&mut lab, 0, "PING"), "PONG");
+        assert_eq!(reply_text(&mut lab, 0, "MGET {b} {a}"), crossed);
+        assert_eq!(reply_text(&mut lab, 0, "PING"), "PONG");
     }
 
     #[test]
@@ -271,9 +271,9 @@ mod tests {
         lab.ask(0, "SET {b} v");
         lab.ask(0, "CLUSTER DELSLOTS 15495");
         lab.ask(0, "CONFIG SET cluster-allow-reads-when-down yes");
-        assert_eq!(said(&mut lab, 0, "GET {b}"), "v");
+        assert_eq!(reply_text(&mut lab, 0, "GET {b}"), "v");
         let down = "CLUSTERDOWN The cluster is down and only accepts read commands";
-        assert_eq!(said(&mut lab, 0, "SET {b} w"), down);
+        assert_eq!(reply_text(&mut lab, 0, "SET {b} w"), down);
     }
 
     #[test]
@@ -281,76 +281,76 @@ mod tests {
         let mut lab = formed();
         lab.ask(0, "CONFIG SET cluster-require-full-coverage no");
         lab.ask(0, "CLUSTER DELSLOTS 15495");
-        assert_eq!(said(&mut lab, 0, "SET {b} v"), OK);
-        assert_eq!(said(&mut lab, 0, "GET {a}"), "CLUSTERDOWN Hash slot not served");
+        assert_eq!(reply_text(&mut lab, 0, "SET {b} v"), OK);
+        assert_eq!(reply_text(&mut lab, 0, "GET {a}"), "CLUSTERDOWN Hash slot not served");
     }
 
     #[test]
-    fn a_missing_key_of_a_migrating_slot_is_asked_for_elsewhere_11_5() {
+    fn missing_key_in_migrating_slot_gets_ask_11_5() {
         let mut lab = formed();
         lab.ask(0, "SET {b}here v");
         open_slot(&mut lab);
-        assert_eq!(said(&mut lab, 0, "GET {b}here"), "v");
-        assert_eq!(said(&mut lab, 0, "GET {b}gone"), "ASK 3300 10.0.0.2:7000");
+        assert_eq!(reply_text(&mut lab, 0, "GET {b}here"), "v");
+        assert_eq!(reply_text(&mut lab, 0, "GET {b}gone"), "ASK 3300 10.0.0.2:7000");
         // Redis 6.2.3 replies ASK, not TRYAGAIN, when only some keys are missing.
-        assert_eq!(said(&mut lab, 0, "MGET {b}here {b}gone"), "ASK 3300 10.0.0.2:7000");
-        assert_eq!(said(&mut lab, 2, "GET {b}gone"), "MOVED 3300 10.0.0.1:7000");
+        assert_eq!(reply_text(&mut lab, 0, "MGET {b}here {b}gone"), "ASK 3300 10.0.0.2:7000");
+        assert_eq!(reply_text(&mut lab, 2, "GET {b}gone"), "MOVED 3300 10.0.0.1:7000");
     }
 
     #[test]
-    fn an_importing_slot_is_served_to_those_who_ask_11_6() {
+    fn importing_slot_requires_asking_11_6() {
         let mut lab = formed();
         open_slot(&mut lab);
-        assert_eq!(said(&mut lab, 1, "SET {b}1 v"), "MOVED 3300 10.0.0.1:7000");
-        assert_eq!(said(&mut lab, 1, "ASKING"), OK);
-        assert_eq!(said(&mut lab, 1, "SET {b}1 v"), OK);
-        assert_eq!(said(&mut lab, 1, "GET {b}1"), "MOVED 3300 10.0.0.1:7000");
+        assert_eq!(reply_text(&mut lab, 1, "SET {b}1 v"), "MOVED 3300 10.0.0.1:7000");
+        assert_eq!(reply_text(&mut lab, 1, "ASKING"), OK);
+        assert_eq!(reply_text(&mut lab, 1, "SET {b}1 v"), OK);
+        assert_eq!(reply_text(&mut lab, 1, "GET {b}1"), "MOVED 3300 10.0.0.1:7000");
         lab.ask(1, "ASKING");
         let again = "TRYAGAIN Multiple keys request during rehashing of slot";
-        assert_eq!(said(&mut lab, 1, "MGET {b}1 {b}2"), again);
+        assert_eq!(reply_text(&mut lab, 1, "MGET {b}1 {b}2"), again);
         lab.ask(1, "ASKING");
-        assert_eq!(said(&mut lab, 1, "GET {b}2"), "Nil");
+        assert_eq!(reply_text(&mut lab, 1, "GET {b}2"), "Nil");
     }
 
     #[test]
-    fn asking_holds_for_one_command_or_a_whole_transaction_11_11() {
+    fn asking_lasts_one_command_or_transaction_11_11() {
         let mut lab = formed();
         open_slot(&mut lab);
         lab.ask(1, "ASKING");
         lab.ask(1, "PING");
-        assert_eq!(said(&mut lab, 1, "GET {b}"), "MOVED 3300 10.0.0.1:7000");
+        assert_eq!(reply_text(&mut lab, 1, "GET {b}"), "MOVED 3300 10.0.0.1:7000");
         lab.ask(1, "MULTI");
         lab.ask(1, "ASKING");
         lab.ask(1, "DISCARD");
         lab.ask(1, "ASKING");
         lab.ask(1, "MULTI");
-        assert_eq!(said(&mut lab, 1, "SET {b} v"), "QUEUED");
-        assert_eq!(said(&mut lab, 1, "SET {b} w"), "QUEUED");
+        assert_eq!(reply_text(&mut lab, 1, "SET {b} v"), "QUEUED");
+        assert_eq!(reply_text(&mut lab, 1, "SET {b} w"), "QUEUED");
         assert_eq!(lab.ask(1, "EXEC"), Reply::Array(vec![Reply::ok(), Reply::ok()]));
     }
 
     #[test]
-    fn a_replica_serves_reads_to_those_who_said_readonly_11_7() {
+    fn replica_serves_reads_after_readonly_11_7() {
         let mut lab = formed();
-        assert_eq!(said(&mut lab, 3, "GET {b}"), "MOVED 3300 10.0.0.1:7000");
-        assert_eq!(said(&mut lab, 3, "READONLY"), OK);
-        assert_eq!(said(&mut lab, 3, "GET {b}"), "Nil");
-        assert_eq!(said(&mut lab, 3, "SET {b} v"), "MOVED 3300 10.0.0.1:7000");
-        assert_eq!(said(&mut lab, 3, "GET {a}"), "MOVED 15495 10.0.0.3:7000");
+        assert_eq!(reply_text(&mut lab, 3, "GET {b}"), "MOVED 3300 10.0.0.1:7000");
+        assert_eq!(reply_text(&mut lab, 3, "READONLY"), OK);
+        assert_eq!(reply_text(&mut lab, 3, "GET {b}"), "Nil");
+        assert_eq!(reply_text(&mut lab, 3, "SET {b} v"), "MOVED 3300 10.0.0.1:7000");
+        assert_eq!(reply_text(&mut lab, 3, "GET {a}"), "MOVED 15495 10.0.0.3:7000");
         lab.ask(3, "READWRITE");
-        assert_eq!(said(&mut lab, 3, "GET {b}"), "MOVED 3300 10.0.0.1:7000");
+        assert_eq!(reply_text(&mut lab, 3, "GET {b}"), "MOVED 3300 10.0.0.1:7000");
     }
 
     #[test]
-    fn a_write_in_a_transaction_moves_the_whole_of_it_11_9() {
+    fn redirected_write_aborts_the_transaction_11_9() {
         let mut lab = formed();
         lab.ask(3, "READONLY");
         lab.ask(3, "MULTI");
-        assert_eq!(said(&mut lab, 3, "GET {b}"), "QUEUED");
-        assert_eq!(said(&mut lab, 3, "SET {b} v"), "MOVED 3300 10.0.0.1:7000");
+        assert_eq!(reply_text(&mut lab, 3, "GET {b}"), "QUEUED");
+        assert_eq!(reply_text(&mut lab, 3, "SET {b} v"), "MOVED 3300 10.0.0.1:7000");
         let aborted = "EXECABORT Transaction discarded because of previous errors.";
-        assert_eq!(said(&mut lab, 3, "EXEC"), aborted);
-        assert_eq!(said(&mut lab, 3, "EXEC"), "ERR EXEC without MULTI");
+        assert_eq!(reply_text(&mut lab, 3, "EXEC"), aborted);
+        assert_eq!(reply_text(&mut lab, 3, "EXEC"), "ERR EXEC without MULTI");
     }
 
     #[test]
@@ -364,7 +364,7 @@ mod tests {
             node.bus.del_slot(slot(3_300));
             node.bus.add_slot(slot(3_300), to);
         });
-        assert_eq!(said(&mut lab, 0, "EXEC"), "MOVED 3300 10.0.0.2:7000");
+        assert_eq!(reply_text(&mut lab, 0, "EXEC"), "MOVED 3300 10.0.0.2:7000");
         assert!(lab.node(0).clients.get(CLIENT).unwrap().transaction.is_none());
     }
 
@@ -372,52 +372,52 @@ mod tests {
     fn a_write_without_keys_is_refused_by_a_replica_11_12() {
         let mut lab = formed();
         let refusal = "READONLY You can't write against a read only replica.";
-        assert_eq!(said(&mut lab, 3, "FLUSHALL"), refusal);
+        assert_eq!(reply_text(&mut lab, 3, "FLUSHALL"), refusal);
         lab.ask(3, "MULTI");
-        assert_eq!(said(&mut lab, 3, "FLUSHALL"), refusal);
+        assert_eq!(reply_text(&mut lab, 3, "FLUSHALL"), refusal);
         let aborted = "EXECABORT Transaction discarded because of previous errors.";
-        assert_eq!(said(&mut lab, 3, "EXEC"), aborted);
+        assert_eq!(reply_text(&mut lab, 3, "EXEC"), aborted);
     }
 
     #[test]
     fn min_replicas_guard_writes_only() {
         let mut lab = formed();
         lab.ask(0, "CONFIG SET min-replicas-to-write 1");
-        assert_eq!(said(&mut lab, 0, "SET {b} v"), OK, "node 0 has a replica");
+        assert_eq!(reply_text(&mut lab, 0, "SET {b} v"), OK, "node 0 has a replica");
         lab.ask(1, "CONFIG SET min-replicas-to-write 1");
         let refusal = "NOREPLICAS Not enough good replicas to write.";
-        assert_eq!(said(&mut lab, 1, "SET k v"), refusal);
-        assert_eq!(said(&mut lab, 1, "GET k"), "Nil");
+        assert_eq!(reply_text(&mut lab, 1, "SET k v"), refusal);
+        assert_eq!(reply_text(&mut lab, 1, "GET k"), "Nil");
     }
 
     #[test]
-    fn a_redirection_comes_before_every_other_check_11_1() {
+    fn redirect_precedes_other_checks_11_1() {
         let mut lab = formed();
         let moved = "MOVED 3300 10.0.0.1:7000";
-        assert_eq!(said(&mut lab, 3, "SET {b} v"), moved, "not READONLY");
+        assert_eq!(reply_text(&mut lab, 3, "SET {b} v"), moved, "not READONLY");
         lab.ask(1, "CONFIG SET min-replicas-to-write 3");
-        assert!(said(&mut lab, 1, "FLUSHALL").starts_with("NOREPLICAS"));
-        assert_eq!(said(&mut lab, 1, "SET {b} v"), moved, "not NOREPLICAS");
+        assert!(reply_text(&mut lab, 1, "FLUSHALL").starts_with("NOREPLICAS"));
+        assert_eq!(reply_text(&mut lab, 1, "SET {b} v"), moved, "not NOREPLICAS");
         lab.ask(1, "CLIENT PAUSE 100000 WRITE");
-        assert_eq!(said(&mut lab, 1, "SET {b} v"), moved, "the redirect is not paused");
-        assert_eq!(said(&mut lab, 1, "PING"), "PONG", "keyless commands are never redirected");
+        assert_eq!(reply_text(&mut lab, 1, "SET {b} v"), moved, "the redirect is not paused");
+        assert_eq!(reply_text(&mut lab, 1, "PING"), "PONG", "keyless commands are never redirected");
     }
 
     #[test]
     fn migrate_is_served_on_an_open_slot_11_4() {
         let mut lab = formed();
-        let there = "MIGRATE 10.0.0.2 7000 {b}gone 0 1000";
+        let migrate_out = "MIGRATE 10.0.0.2 7000 {b}gone 0 1000";
         let back = "MIGRATE 10.0.0.1 7000 {b}gone 0 1000";
-        assert_eq!(said(&mut lab, 1, back), "MOVED 3300 10.0.0.1:7000");
+        assert_eq!(reply_text(&mut lab, 1, back), "MOVED 3300 10.0.0.1:7000");
         open_slot(&mut lab);
-        assert_eq!(said(&mut lab, 0, "GET {b}gone"), "ASK 3300 10.0.0.2:7000");
-        assert_eq!(said(&mut lab, 0, there), "NOKEY");
-        assert_eq!(said(&mut lab, 1, "GET {b}gone"), "MOVED 3300 10.0.0.1:7000");
-        assert_eq!(said(&mut lab, 1, back), "NOKEY");
+        assert_eq!(reply_text(&mut lab, 0, "GET {b}gone"), "ASK 3300 10.0.0.2:7000");
+        assert_eq!(reply_text(&mut lab, 0, migrate_out), "NOKEY");
+        assert_eq!(reply_text(&mut lab, 1, "GET {b}gone"), "MOVED 3300 10.0.0.1:7000");
+        assert_eq!(reply_text(&mut lab, 1, back), "NOKEY");
     }
 
     #[test]
-    fn there_are_commands_that_a_cluster_refuses_11_15() {
+    fn standalone_commands_are_rejected_11_15() {
         let mut lab = formed();
         lab.ask(0, "SET {b} v");
         for (words, error) in [
@@ -434,8 +434,8 @@ mod tests {
                 "ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.",
             ),
         ] {
-            assert_eq!(said(&mut lab, 0, words), error);
+            assert_eq!(reply_text(&mut lab, 0, words), error);
         }
-        assert_eq!(said(&mut lab, 0, "SELECT 0"), OK);
+        assert_eq!(reply_text(&mut lab, 0, "SELECT 0"), OK);
     }
 }

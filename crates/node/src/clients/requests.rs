@@ -9,7 +9,7 @@ const DESCRIPTOR: u32 = 8;
 impl Node {
     /// Describes the current client, with its name and user redacted.
     pub(crate) fn requester(&self) -> String {
-        let Some(link) = self.clients.speaks else { return String::new() };
+        let Some(link) = self.clients.current else { return String::new() };
         let id = self.clients.get(link).map_or(0, |client| client.registration.id);
         let (address, own) = (client_address(self, link), own_address(self));
         format!(

@@ -75,9 +75,9 @@ impl Node {
             CommandOutcome::Reply(Reply::Array(replies)) if spec.name == "exec" => {
                 transaction_bytes(replies)
             }
-            CommandOutcome::Reply(reply) | CommandOutcome::Farewell(reply) => reply_bytes(reply),
+            CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => reply_bytes(reply),
             CommandOutcome::Replies(replies) => replies.iter().map(reply_bytes).sum(),
-            CommandOutcome::Blocked(_) | CommandOutcome::Awaits(_) => 0,
+            CommandOutcome::Blocked(_) | CommandOutcome::Migrating(_) => 0,
         };
         if spec.name == "spublish" {
             output += ctx.out.effects[since..]
@@ -97,7 +97,7 @@ impl Node {
     /// Drops the counters of slots that this shard no longer owns.
     pub(super) fn forget_lost_slots(&mut self) {
         let bus = &self.bus;
-        let me = bus.slot_speaker(bus.myself).unwrap_or(bus.myself);
+        let me = bus.master_of(bus.myself).unwrap_or(bus.myself);
         self.clients.slot_traffic.retain(|slot, _| bus.slots.owner(*slot) == Some(me));
     }
 }
@@ -107,11 +107,11 @@ impl Node {
 fn transaction_bytes(replies: &[Reply]) -> u64 {
     let head = reply_bytes(&Reply::Array(Vec::new())) - 1;
     let head = head + replies.len().to_string().len() as u64;
-    let mut so_far = head;
+    let mut total = head;
     let mut counted = 0;
     for reply in replies {
-        so_far += reply_bytes(reply);
-        counted += so_far;
+        total += reply_bytes(reply);
+        counted += total;
     }
-    counted + so_far
+    counted + total
 }

@@ -52,8 +52,8 @@ impl ServerCounters {
     }
 
     /// Updates `expired_stale_perc` with the result of an active expiry cycle.
-    pub(crate) fn note_stale(&mut self, dead: usize, looked_at: usize) {
-        let present = (dead as u64 * 1_000_000).checked_div(looked_at as u64).unwrap_or_default();
+    pub(crate) fn note_stale(&mut self, expired: usize, sampled: usize) {
+        let present = (expired as u64 * 1_000_000).checked_div(sampled as u64).unwrap_or_default();
         self.stale = (present * 5 + self.stale * 95) / 100;
     }
 

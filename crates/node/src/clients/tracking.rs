@@ -95,7 +95,7 @@ impl Node {
             self.clients.tracked.readers.clear();
             self.clients.tracked.changed.clear();
             for link in self.tracking_clients() {
-                self.tell_invalid(ctx, link, Reply::Nil);
+                self.send_invalidation(ctx, link, Reply::Nil);
             }
         }
         if self.clients.tracked.changed.is_empty() {
@@ -104,13 +104,13 @@ impl Node {
         let changed = std::mem::take(&mut self.clients.tracked.changed);
         for (key, writer) in &changed {
             for link in self.clients.tracked.readers.remove(key).unwrap_or_default() {
-                if self.hears_of(link, *writer) {
-                    self.tell_invalid(ctx, link, Reply::Array(vec![Reply::bulk(key)]));
+                if self.wants_invalidation(link, *writer) {
+                    self.send_invalidation(ctx, link, Reply::Array(vec![Reply::bulk(key)]));
                 }
             }
         }
         for link in self.tracking_clients() {
-            self.tell_of_prefixes(ctx, link, &changed);
+            self.send_bcast_invalidations(ctx, link, &changed);
         }
     }
 
@@ -120,13 +120,13 @@ impl Node {
     }
 
     /// Returns true if the client should be notified of a change made by `writer`.
-    fn hears_of(&self, link: LinkId, writer: Option<LinkId>) -> bool {
+    fn wants_invalidation(&self, link: LinkId, writer: Option<LinkId>) -> bool {
         let tracking = self.clients.get(link).and_then(|client| client.tracking.as_ref());
         tracking.is_some_and(|tracking| !(tracking.no_loop && writer == Some(link)))
     }
 
     /// Sends a BCAST client one message per prefix, listing the changed keys that match it.
-    fn tell_of_prefixes(
+    fn send_bcast_invalidations(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
@@ -138,19 +138,19 @@ impl Node {
         };
         for prefix in prefixes {
             let fits = |(key, writer): &&(Vec<u8>, Option<LinkId>)| {
-                key.starts_with(&prefix) && self.hears_of(link, *writer)
+                key.starts_with(&prefix) && self.wants_invalidation(link, *writer)
             };
             let keys: BTreeSet<&Vec<u8>> =
                 changed.iter().filter(fits).map(|(key, _)| key).collect();
             if !keys.is_empty() {
                 let keys = Reply::Array(keys.into_iter().map(Reply::bulk).collect());
-                self.tell_invalid(ctx, link, keys);
+                self.send_invalidation(ctx, link, keys);
             }
         }
     }
 
     /// Sends an invalidation message to a client or to its redirect target.
-    fn tell_invalid(&mut self, ctx: &mut Ctx<'_>, link: LinkId, keys: Reply) {
+    fn send_invalidation(&mut self, ctx: &mut Ctx<'_>, link: LinkId, keys: Reply) {
         const CHANNEL: &str = "__redis__:invalidate";
         let Some(client) = self.clients.get(link) else { return };
         let redirect = client.tracking.as_ref().and_then(|tracking| tracking.redirect);
@@ -159,11 +159,11 @@ impl Node {
             Some(id) => self.clients.find(id),
         };
         let Some((to, receiver)) = receiver else {
-            let speaks_resp3 = client.speaks_resp3;
+            let uses_resp3 = client.speaks_resp3;
             if let Some(tracking) = self.clients.get_mut(link).and_then(|it| it.tracking.as_mut()) {
                 tracking.is_broken = true;
             }
-            if speaks_resp3 && let Some(id) = redirect {
+            if uses_resp3 && let Some(id) = redirect {
                 let parts = vec![Reply::bulk("tracking-redir-broken"), Reply::Int(id as i64)];
                 self.clients.push(ctx, link, Reply::Push(parts));
             }
@@ -171,7 +171,7 @@ impl Node {
         };
         let message = match receiver.speaks_resp3 {
             true => vec![Reply::bulk("invalidate"), keys],
-            false if redirect.is_some() && receiver.listens() => {
+            false if redirect.is_some() && receiver.is_subscribed() => {
                 vec![Reply::bulk("message"), Reply::bulk(CHANNEL), keys]
             }
             false => return,

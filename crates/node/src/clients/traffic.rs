@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn replies_have_their_length_on_the_wire() {
+    fn reply_bytes_matches_resp2_encoding() {
         for (reply, text) in [
             (Reply::ok(), "+OK\r\n"),
             (Reply::Int(-10), ":-10\r\n"),
@@ -173,14 +173,14 @@ mod tests {
     }
 
     #[test]
-    fn what_clients_say_and_hear_is_counted_and_the_bus_is_not() {
+    fn client_traffic_is_counted_but_bus_traffic_is_not() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(5_000);
         lab.ask(0, "CONFIG RESETSTAT");
         lab.run(5_000);
         assert_eq!(rate(&mut lab, "total_net_output_bytes"), "5", "the OK of RESETSTAT");
-        let asked = "*2\r\n$4\r\nINFO\r\n$5\r\nstats\r\n".len();
-        assert_eq!(rate(&mut lab, "total_net_input_bytes"), (2 * asked).to_string());
+        let request_len = "*2\r\n$4\r\nINFO\r\n$5\r\nstats\r\n".len();
+        assert_eq!(rate(&mut lab, "total_net_input_bytes"), (2 * request_len).to_string());
     }
 
     #[test]

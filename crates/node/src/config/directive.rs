@@ -14,7 +14,7 @@ pub struct Directive {
     pub fixed: bool,
     /// True if `CONFIG GET` omits the directive.
     pub hidden: bool,
-    pub(super) place: ValuePlace,
+    pub(super) storage: ValuePlace,
 }
 
 /// The place where a directive's value is stored.
@@ -34,7 +34,7 @@ pub(super) enum ValuePlace {
 impl Directive {
     /// Returns true if `name` is the directive's name or alias, ignoring case.
     #[must_use]
-    pub fn is_called(&self, name: &str) -> bool {
+    pub fn has_name(&self, name: &str) -> bool {
         let is_it = |own: &str| own.eq_ignore_ascii_case(name);
         is_it(self.name) || self.alias.is_some_and(is_it)
     }
@@ -46,12 +46,12 @@ impl Directive {
 
     /// Returns true if the directive affects the simulation.
     #[must_use]
-    pub const fn is_acted_on(&self) -> bool {
-        matches!(self.place, ValuePlace::Field { .. })
+    pub const fn is_modelled(&self) -> bool {
+        matches!(self.storage, ValuePlace::Field { .. })
     }
 
     pub(super) fn get(&self, config: &Config) -> String {
-        match self.place {
+        match self.storage {
             ValuePlace::Kept(default) => match config.kept.get(self.name) {
                 Some(text) => text.clone(),
                 None => default.to_owned(),
@@ -61,7 +61,7 @@ impl Directive {
     }
 
     pub(super) fn set(&self, config: &mut Config, setting: Setting<'_>) {
-        match self.place {
+        match self.storage {
             ValuePlace::Kept(_) => {
                 config.kept.insert(self.name, setting.to_string());
             }

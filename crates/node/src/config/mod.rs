@@ -8,7 +8,7 @@
 //! and `CONFIG SET` both go through [`Config::set`].
 
 mod directive;
-mod later;
+mod newer_directives;
 mod migration;
 pub mod rewrite;
 pub mod setting;
@@ -19,7 +19,7 @@ use std::net::IpAddr;
 use std::sync::LazyLock;
 
 pub use crate::config::directive::Directive;
-pub use crate::config::later::{LaterDirective, later};
+pub use crate::config::newer_directives::{LaterDirective, later};
 use crate::config::setting::{AppendFsync, Mismatch, SavePoint};
 use sim_store::rules::{ByRelease, Defects, Rule, Rules, Since, Timing, Version};
 use sim_store::text::glob;
@@ -160,7 +160,7 @@ pub enum Mode {
 impl Mode {
     /// Returns the name used in the log and in `INFO`.
     #[must_use]
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Mode::Cluster => "cluster",
             Mode::Standalone => "standalone",
@@ -212,9 +212,9 @@ impl Config {
     /// config file does not set.
     pub fn upgrade(&mut self, version: Version) {
         self.version = version;
-        let is_said =
+        let is_set =
             |name: &str| self.lines.iter().any(|line| line.split(' ').next() == Some(name));
-        let (sync, backlog) = (is_said("repl-diskless-sync"), is_said("repl-backlog-size"));
+        let (sync, backlog) = (is_set("repl-diskless-sync"), is_set("repl-backlog-size"));
         if !sync {
             self.repl_diskless_sync = version.has(Rule::FullSyncsWait);
         }
@@ -248,7 +248,7 @@ impl Config {
             self.kept.insert(later.name, setting.to_string());
             return Ok(());
         }
-        let directive = find(name).filter(|it| !self.is_gone(it)).ok_or_else(|| missing(name))?;
+        let directive = find(name).filter(|it| !self.is_removed(it)).ok_or_else(|| missing(name))?;
         let setting =
             directive.kind.parse(value).map_err(|wrong| refused(directive.name, wrong))?;
         directive.set(self, setting);
@@ -262,7 +262,7 @@ impl Config {
 
     /// Returns true if this version rejects a Redis 6.2 directive. Other obsolete directives are
     /// still accepted and ignored.
-    fn is_gone(&self, directive: &Directive) -> bool {
+    fn is_removed(&self, directive: &Directive) -> bool {
         directive.name == "gopher-enabled" && DROPS_GOPHER.is_in(self.version.release())
     }
 
@@ -281,16 +281,16 @@ impl Config {
     /// order.
     #[must_use]
     pub fn matching(&self, pattern: &[u8]) -> Vec<(&'static str, String)> {
-        let is_asked = |name: &str| glob::matches_ignoring_case(pattern, name.as_bytes());
+        let is_match = |name: &str| glob::matches_ignoring_case(pattern, name.as_bytes());
         let shows_file = SHOWS_CLUSTER_CONFIG_FILE.is_in(self.version.release());
-        let later = later::known_to(self.version.release()).filter(|later| is_asked(later.name));
+        let later = newer_directives::known_to(self.version.release()).filter(|later| is_match(later.name));
         directives()
             .filter(|directive| {
                 !directive.hidden || shows_file && directive.name == "cluster-config-file"
             })
-            .filter(|directive| !self.is_gone(directive))
+            .filter(|directive| !self.is_removed(directive))
             .flat_map(|directive| directive.names().map(move |name| (name, directive)))
-            .filter(|(name, _)| is_asked(name))
+            .filter(|(name, _)| is_match(name))
             .map(|(name, directive)| (name, directive.get(self)))
             .chain(later.map(|later| (later.name, self.text_of(later))))
             .collect()
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn no_name_is_given_twice() {
+    fn directive_names_are_unique() {
         let mut names: Vec<&str> = directives().flat_map(Directive::names).collect();
         names.sort_unstable();
         let count = names.len();
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn what_redis_accepts_but_a_virtual_node_ignores_is_kept() {
+    fn ignored_directives_are_stored_as_text() {
         let mut config = Config::default();
         config.set("maxmemory", "100mb").unwrap();
         config.set("daemonize", "yes").unwrap();
@@ -367,26 +367,26 @@ mod tests {
     }
 
     #[test]
-    fn an_error_says_what_was_expected() {
+    fn errors_name_the_expected_value() {
         let mut config = Config::default();
-        let said = |error: Result<(), ConfigError>| error.unwrap_err().to_string();
-        assert_eq!(said(config.set("clutser", "1")), "unknown directive `clutser`");
+        let message = |error: Result<(), ConfigError>| error.unwrap_err().to_string();
+        assert_eq!(message(config.set("clutser", "1")), "unknown directive `clutser`");
         assert_eq!(
-            said(config.set("cluster-enabled", "maybe")),
+            message(config.set("cluster-enabled", "maybe")),
             "invalid value `maybe` for `cluster-enabled`: argument must be 'yes' or 'no'"
         );
         assert_eq!(
-            said(config.set("repl-timeout", "0")),
+            message(config.set("repl-timeout", "0")),
             "invalid value `0` for `repl-timeout`: argument must be between 1 and 2147483647 inclusive"
         );
         assert_eq!(
-            said(config.set("save", "60")),
+            message(config.set("save", "60")),
             "invalid value `60` for `save`: argument must be pairs of seconds (1 or more) and changes"
         );
     }
 
     #[test]
-    fn what_only_a_file_can_say_is_known_and_not_modelled_1_2() {
+    fn file_only_directives_are_not_modelled_1_2() {
         let mut config = Config::default();
         for name in ["include", "LoadModule", "rename-command", "user", "tls-port"] {
             let error = config.set(name, "x").unwrap_err();
@@ -397,8 +397,8 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_is_shown_as_it_is_found_from_the_root() {
-        for (said, shown) in [
+    fn dir_is_shown_as_absolute_path() {
+        for (input, shown) in [
             ("./", "/data"),
             (".", "/data"),
             ("nodes/./7000//", "/data/nodes/7000"),
@@ -407,13 +407,13 @@ mod tests {
             ("/", "/"),
         ] {
             let mut config = Config::default();
-            config.set("dir", said).unwrap();
-            assert_eq!(config.get("dir").as_deref(), Some(shown), "{said}");
+            config.set("dir", input).unwrap();
+            assert_eq!(config.get("dir").as_deref(), Some(shown), "{input}");
         }
     }
 
     #[test]
-    fn a_server_is_a_node_of_a_cluster_unless_it_is_said_otherwise_1_2() {
+    fn cluster_mode_is_the_default_1_2() {
         let mut config = Config::default();
         assert_eq!(config.mode, Mode::Cluster);
         assert_eq!(config.get("cluster-enabled").as_deref(), Some("yes"));
@@ -432,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_of_one_class_leave_those_of_the_others_alone() {
+    fn setting_one_buffer_limit_keeps_the_others() {
         let mut config = Config::default();
         config.set("client-output-buffer-limit", "replica 1mb 2 3").unwrap();
         config.set("client-output-buffer-limit", "pubsub 4 5 6").unwrap();
@@ -443,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_of_ticks_out_of_range_is_brought_into_it() {
+    fn hz_is_clamped() {
         let mut config = Config::default();
         config.set("hz", "1000").unwrap();
         assert_eq!(config.hz, 500);

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::config::setting::SettingKind;
-use crate::config::{Config, Directive, Mode, directives, find, later};
+use crate::config::{Config, Directive, Mode, directives, find, newer_directives};
 use sim_store::text::number;
 use sim_store::text::quoted;
 
@@ -48,10 +48,10 @@ pub fn lines(name: &str, value: &str) -> Vec<String> {
 impl Config {
     /// Sets a directive in the config file only, as if an operator had edited it.
     pub fn edit(&mut self, name: &str, value: &str) {
-        let says = |line: &String| option(line).is_some_and(|said| said == name);
+        let is_match = |line: &String| option(line).is_some_and(|found| found == name);
         let line = format!("{name} {value}");
-        match self.lines.iter_mut().find(|line| says(line)) {
-            Some(place) => *place = line,
+        match self.lines.iter_mut().find(|line| is_match(line)) {
+            Some(existing) => *existing = line,
             None => self.lines.push(line),
         }
     }
@@ -63,18 +63,18 @@ impl Config {
         let first =
             directives().filter(|it| !LAST.contains(&it.name) && it.name != "watchdog-period");
         for directive in first {
-            file.say(directive.name, self.said(directive));
+            file.rewrite_option(directive.name, self.directive_lines(directive));
         }
-        for later in later::known_to(self.version.release()) {
+        for later in newer_directives::known_to(self.version.release()) {
             let value = self.text_of(later);
             let must = value != later.default;
             let value = if value.is_empty() { quoted(value.as_bytes()) } else { value };
-            file.say(later.name, vec![(format!("{} {value}", later.name), must)]);
+            file.rewrite_option(later.name, vec![(format!("{} {value}", later.name), must)]);
         }
         for name in LAST {
             match find(name) {
-                Some(directive) => file.say(name, self.said(directive)),
-                None => file.say(name, vec![(USER.to_owned(), true)]),
+                Some(directive) => file.rewrite_option(name, self.directive_lines(directive)),
+                None => file.rewrite_option(name, vec![(USER.to_owned(), true)]),
             }
         }
         file.finish()
@@ -82,20 +82,20 @@ impl Config {
 
     /// Returns the lines for a directive, each with a flag that forces it to be appended if the
     /// file has no such line.
-    fn said(&self, directive: &Directive) -> Vec<(String, bool)> {
+    fn directive_lines(&self, directive: &Directive) -> Vec<(String, bool)> {
         let (name, value) = (directive.name, directive.get(self));
-        let usual = directive.get(&Config::default());
+        let default = directive.get(&Config::default());
         let must = match name {
             // Redis defaults to `no`, so a cluster node's config file always contains this line.
             "cluster-enabled" => self.mode == Mode::Cluster,
-            _ => value != usual,
+            _ => value != default,
         };
         match directive.kind {
             SettingKind::SavePoints => {
                 lines(name, &value).into_iter().map(|line| (line, true)).collect()
             }
             SettingKind::OutputLimits => {
-                let pairs = lines(name, &value).into_iter().zip(lines(name, &usual));
+                let pairs = lines(name, &value).into_iter().zip(lines(name, &default));
                 pairs.map(|(line, usual)| (limit_line(&line), line != usual)).collect()
             }
             SettingKind::Bytes(..) => vec![(format!("{name} {}", memory(&value)), must)],
@@ -117,9 +117,9 @@ impl Config {
 struct ConfFile {
     lines: Vec<String>,
     /// The line numbers of each option that have not been overwritten yet.
-    places: BTreeMap<String, VecDeque<usize>>,
+    unused_lines: BTreeMap<String, VecDeque<usize>>,
     /// The options that have been rewritten.
-    said: BTreeSet<&'static str>,
+    rewritten: BTreeSet<&'static str>,
 }
 
 impl ConfFile {
@@ -130,13 +130,13 @@ impl ConfFile {
                 places.entry(option).or_default().push_back(at);
             }
         }
-        ConfFile { lines: lines.to_vec(), places, said: BTreeSet::new() }
+        ConfFile { lines: lines.to_vec(), unused_lines: places, rewritten: BTreeSet::new() }
     }
 
-    fn say(&mut self, name: &'static str, said: Vec<(String, bool)>) {
-        self.said.insert(name);
-        for (line, must) in said {
-            match self.places.get_mut(name).and_then(VecDeque::pop_front) {
+    fn rewrite_option(&mut self, name: &'static str, new_lines: Vec<(String, bool)>) {
+        self.rewritten.insert(name);
+        for (line, must) in new_lines {
+            match self.unused_lines.get_mut(name).and_then(VecDeque::pop_front) {
                 Some(at) => self.lines[at] = line,
                 None if must => {
                     if !self.lines.iter().any(|line| line == SIGNATURE) {
@@ -150,7 +150,7 @@ impl ConfFile {
     }
 
     fn finish(mut self) -> Vec<String> {
-        for (_, places) in self.places.iter().filter(|(name, _)| self.said.contains(name.as_str()))
+        for (_, places) in self.unused_lines.iter().filter(|(name, _)| self.rewritten.contains(name.as_str()))
         {
             for &at in places {
                 self.lines[at].clear();
@@ -193,23 +193,23 @@ fn memory(bytes: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Loads `file`, applies `said` as `CONFIG SET` would, and returns the rewritten lines.
-    fn rewritten(file: &[(&str, &str)], said: &[(&str, &str)]) -> Vec<String> {
+    /// Loads `file`, applies `file` as `CONFIG SET` would, and returns the rewritten lines.
+    fn rewritten(file: &[(&str, &str)], changes: &[(&str, &str)]) -> Vec<String> {
         let mut config = Config::default();
         for (name, value) in file {
             config.set(name, value).unwrap();
             config.lines.extend(lines(name, value));
         }
-        for (name, value) in said {
+        for (name, value) in changes {
             config.set(name, value).unwrap();
         }
         config.rewritten()
     }
 
     #[test]
-    fn what_is_said_is_replaced_and_what_is_not_is_added_1_2() {
+    fn rewrite_replaces_and_appends_lines_1_2() {
         let file = [("port", "7000"), ("cluster-node-timeout", "2000"), ("save", "")];
-        let said = [
+        let changes = [
             ("cluster-node-timeout", "15000"),
             ("min-slaves-to-write", "1"),
             ("cluster-announce-ip", "127.0.0.1"),
@@ -220,7 +220,7 @@ mod tests {
         ];
         // This matches the output of Redis 6.2.14, apart from the directory.
         assert_eq!(
-            rewritten(&file, &said),
+            rewritten(&file, &changes),
             [
                 "port 7000",
                 "cluster-node-timeout 15000",
@@ -246,17 +246,17 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_needed_no_more_becomes_empty_1_2() {
+    fn unneeded_lines_are_blanked_1_2() {
         let file = [("save", "900 1 300 10 60 10000"), ("cluster-announce-ip", "10.0.0.1")];
-        let said = [("save", "60 1"), ("cluster-announce-ip", "")];
-        let file = rewritten(&file, &said);
+        let changes = [("save", "60 1"), ("cluster-announce-ip", "")];
+        let file = rewritten(&file, &changes);
         assert_eq!(file[..3], ["save 60 1", "", "# Generated by CONFIG REWRITE"]);
     }
 
     #[test]
-    fn the_file_of_a_plain_server_need_not_say_that_it_is_one_1_2() {
-        let said = rewritten(&[("port", "7000"), ("cluster-enabled", "no")], &[]);
-        assert_eq!(said[..2], ["port 7000", "cluster-enabled no"]);
+    fn standalone_mode_is_not_appended_1_2() {
+        let file = rewritten(&[("port", "7000"), ("cluster-enabled", "no")], &[]);
+        assert_eq!(file[..2], ["port 7000", "cluster-enabled no"]);
         let mut config = Config { mode: Mode::Standalone, ..Config::default() };
         config.lines = lines("port", "7000");
         assert!(!config.rewritten().iter().any(|line| line.starts_with("cluster-enabled")));
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn who_edits_a_file_finds_the_line() {
+    fn edit_replaces_existing_line() {
         let mut config = Config { lines: lines("port", "7000"), ..Config::default() };
         config.edit("port", "7005");
         assert_eq!(config.lines, ["port 7005"]);

@@ -112,13 +112,13 @@ impl SettingKind {
             SettingKind::YesNo | SettingKind::No => self.parse_flag(text),
             SettingKind::Integer(low, high) => {
                 let number = number::parse(text.as_bytes())
-                    .ok_or_else(|| said("argument couldn't be parsed into an integer"))?;
+                    .ok_or_else(|| redis_error("argument couldn't be parsed into an integer"))?;
                 within(number, low, high)
             }
             SettingKind::Bytes(low, high) => {
                 let bytes = number::parse_bytes(text)
                     .filter(|&bytes| bytes >= 0)
-                    .ok_or_else(|| said("argument must be a memory value"))?;
+                    .ok_or_else(|| redis_error("argument must be a memory value"))?;
                 within(bytes, low, high)
             }
             SettingKind::Choice(words) => words
@@ -126,7 +126,7 @@ impl SettingKind {
                 .find(|word| word.eq_ignore_ascii_case(text))
                 .map(|word| Setting::Text(word))
                 .ok_or_else(|| {
-                    said(format!("argument must be one of the following: {}", words.join(", ")))
+                    redis_error(format!("argument must be one of the following: {}", words.join(", ")))
                 }),
             SettingKind::SavePoints => save_points(text).map(Setting::SavePoints),
             _ => self.check_text(text).map(|()| Setting::Text(text)),
@@ -137,10 +137,10 @@ impl SettingKind {
         let on = match text.to_ascii_lowercase().as_str() {
             "yes" => true,
             "no" => false,
-            _ => return Err(said("argument must be 'yes' or 'no'")),
+            _ => return Err(redis_error("argument must be 'yes' or 'no'")),
         };
         match (self, on) {
-            (SettingKind::No, true) => Err(said(
+            (SettingKind::No, true) => Err(redis_error(
                 "Active defragmentation cannot be enabled: it requires a Redis server compiled \
                  with a modified Jemalloc like the one shipped by default with the Redis source \
                  distribution",
@@ -152,7 +152,7 @@ impl SettingKind {
     fn check_text(self, text: &str) -> Result<(), Mismatch> {
         let problem = match self {
             SettingKind::FileName if text.contains('/') => {
-                return Err(said("dbfilename can't be a path, just a filename"));
+                return Err(redis_error("dbfilename can't be a path, just a filename"));
             }
             SettingKind::Address if !text.is_empty() && text.parse::<IpAddr>().is_err() => {
                 "argument must be an IP address or empty"
@@ -172,7 +172,7 @@ impl SettingKind {
     }
 }
 
-fn said(text: impl Into<String>) -> Mismatch {
+fn redis_error(text: impl Into<String>) -> Mismatch {
     Mismatch::Said(text.into())
 }
 
@@ -180,7 +180,7 @@ fn within(number: i64, low: i64, high: i64) -> Result<Setting<'static>, Mismatch
     if (low..=high).contains(&number) {
         Ok(Setting::Number(number))
     } else {
-        Err(said(format!("argument must be between {low} and {high} inclusive")))
+        Err(redis_error(format!("argument must be between {low} and {high} inclusive")))
     }
 }
 
@@ -227,13 +227,13 @@ pub(super) fn absolute(from: &str, path: &str) -> String {
 
 /// Merges new output buffer limits into the existing ones. Classes that are not mentioned keep
 /// their limits.
-pub(super) fn merge_limits(before: &str, said: &str) -> String {
+pub(super) fn merge_limits(before: &str, updates: &str) -> String {
     let class = |word: &str| if word == "replica" { "slave" } else { word }.to_owned();
     let bytes = |word: &str| number::parse_bytes(word).unwrap_or_default();
     let words = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
-    let (before, said) = (words(before), words(said));
+    let (before, updates) = (words(before), words(updates));
     let merged = before.chunks(4).map(|old| {
-        let new = said.chunks(4).rfind(|group| class(&group[0]) == old[0]);
+        let new = updates.chunks(4).rfind(|group| class(&group[0]) == old[0]);
         match new {
             Some([_, hard, soft, seconds]) => {
                 format!("{} {} {} {}", old[0], bytes(hard), bytes(soft), bytes(seconds))

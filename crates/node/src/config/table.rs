@@ -21,7 +21,7 @@ const fn kept(
     kind: SettingKind,
     default: &'static str,
 ) -> Directive {
-    Directive { name, alias, kind, fixed: false, hidden: false, place: ValuePlace::Kept(default) }
+    Directive { name, alias, kind, fixed: false, hidden: false, storage: ValuePlace::Kept(default) }
 }
 
 /// Defines a directive that is stored as text and cannot be changed by `CONFIG SET`.
@@ -80,7 +80,7 @@ const fn special(
         kind,
         fixed: false,
         hidden: false,
-        place: ValuePlace::Field { get, set },
+        storage: ValuePlace::Field { get, set },
     }
 }
 
@@ -175,8 +175,8 @@ const OUTPUT_LIMITS: Directive = special(
     SettingKind::OutputLimits,
     output_limits,
     |config, setting| {
-        if let Setting::Text(said) = setting {
-            let merged = merge_limits(&output_limits(config), said);
+        if let Setting::Text(text) = setting {
+            let merged = merge_limits(&output_limits(config), text);
             config.kept.insert("client-output-buffer-limit", merged);
         }
     },
@@ -192,9 +192,9 @@ fn output_limits(config: &Config) -> String {
 /// Redis calls `chdir`, so a relative path is resolved against the current directory.
 const DIRECTORY: Directive =
     special("dir", SettingKind::Directory, directory, |config, setting| {
-        if let Setting::Text(said) = setting {
-            let there = absolute(&directory(config), said);
-            config.kept.insert("dir", there);
+        if let Setting::Text(text) = setting {
+            let path = absolute(&directory(config), text);
+            config.kept.insert("dir", path);
         }
     });
 
@@ -209,8 +209,8 @@ const REPLICA_ANNOUNCE_IP: Directive = Directive {
         SettingKind::Text,
         |config| config.replica_announce_ip.clone(),
         |config, setting| {
-            if let Setting::Text(said) = setting {
-                said.clone_into(&mut config.replica_announce_ip);
+            if let Setting::Text(text) = setting {
+                text.clone_into(&mut config.replica_announce_ip);
             }
         },
     )

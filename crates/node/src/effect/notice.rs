@@ -101,7 +101,7 @@ pub enum Notice {
         over: NodeIx,
         /// The new master's config epoch.
         epoch: Epoch,
-        by: Mandate,
+        by: PromotionBasis,
     },
     /// This master paused writes for a manual failover by the given replica (§8.5.4).
     Yields(NodeIx),
@@ -189,9 +189,9 @@ pub enum Notice {
     /// The process is about to block for this long because of `DEBUG SLEEP`.
     Asleep(Span),
     /// The node received an administrative command. The notices that follow are its consequences.
-    Ordered(Order),
+    Ordered(AdminCommand),
     /// The administrative command succeeded.
-    Obeyed(Order),
+    Obeyed(AdminCommand),
     /// Ends a batch of notices. The published view may be inconsistent before this point.
     AllTold,
 }
@@ -199,7 +199,7 @@ pub enum Notice {
 impl Notice {
     /// Returns true for a view notice, and false for an event notice.
     #[must_use]
-    pub const fn is_belief(&self) -> bool {
+    pub const fn is_view_notice(&self) -> bool {
         matches!(
             self,
             Notice::Reported { .. }
@@ -221,7 +221,7 @@ impl Notice {
 
 /// An administrative `CLUSTER` command that changes a node's view or role (§9).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Order {
+pub enum AdminCommand {
     Meet,
     Forget(NodeIx),
     Reset,
@@ -328,7 +328,7 @@ pub enum Coverage {
 
 /// The basis on which a replica was promoted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mandate {
+pub enum PromotionBasis {
     /// A majority of masters voted for the replica.
     Votes {
         from: GroupIx,

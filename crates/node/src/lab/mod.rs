@@ -77,7 +77,7 @@ pub(crate) const CLIENT: LinkId = LinkId(1_000_001);
 const CALLER: LinkId = LinkId(1_000_003);
 
 /// The wall-clock time at which every test starts.
-pub(crate) const OPENING: Wall = Wall(1_700_000_000_000_000);
+pub(crate) const START_TIME: Wall = Wall(1_700_000_000_000_000);
 
 pub(crate) fn ip(node: usize) -> IpAddr {
     IpAddr::V4(Ipv4Addr::new(10, 0, 0, node as u8 + 1))
@@ -122,22 +122,22 @@ impl Lab {
         let cluster = Arc::new(FormedCluster::new(&mut ids, entries.collect()));
         let disk = |_| Disk { formed: Some(Arc::clone(&cluster)), ..Disk::default() };
         let config = Config { node_timeout: Millis(node_timeout), ..Config::default() };
-        let mut lab = Lab::closed(masters + replicas, disk, config);
+        let mut lab = Lab::unbooted(masters + replicas, disk, config);
         lab.ids = ids;
-        lab.open()
+        lab.boot_all()
     }
 
     /// Starts `count` nodes with the given disks.
     pub(crate) fn start(count: usize, disk: impl Fn(usize) -> Disk, config: Config) -> Lab {
-        Lab::closed(count, disk, config).open()
+        Lab::unbooted(count, disk, config).boot_all()
     }
 
-    fn open(mut self) -> Lab {
+    fn boot_all(mut self) -> Lab {
         (0..self.nodes.len()).for_each(|node| self.boot(node));
         self
     }
 
-    fn closed(count: usize, disk: impl Fn(usize) -> Disk, config: Config) -> Lab {
+    fn unbooted(count: usize, disk: impl Fn(usize) -> Disk, config: Config) -> Lab {
         let setups = (0..count).map(|node| Boot {
             config: Config { port: 7_000, loglevel: Level::Debug, ..config.clone() },
             ip: ip(node),
@@ -158,7 +158,7 @@ impl Lab {
                 ..Outbox::default()
             },
             nodes: (0..count).map(|_| None).collect(),
-            now: OPENING,
+            now: START_TIME,
             lines: Vec::new(),
             sent: Vec::new(),
             notices: Vec::new(),
@@ -198,7 +198,7 @@ impl Lab {
         let mut ctx = Ctx { now: self.now, ids: &mut self.ids, out: &mut self.out };
         let started = Node::start(boot, &mut ctx);
         self.nodes[node] = Some(started);
-        self.carry_out(node);
+        self.execute_effects(node);
         self.settle();
     }
 
@@ -233,14 +233,14 @@ impl Lab {
     }
 
     /// Injects defects into all nodes, including those started later.
-    pub(crate) fn mislead(&mut self, defects: impl IntoIterator<Item = Defect>) {
+    pub(crate) fn inject_defects(&mut self, defects: impl IntoIterator<Item = Defect>) {
         let defects = defects.into_iter().collect();
         self.setups.iter_mut().for_each(|boot| boot.config.defects = defects);
         self.nodes.iter_mut().flatten().for_each(|node| node.bus.rules.defects = defects);
     }
 
     /// Sets the version of all nodes, including those started later.
-    pub(crate) fn follow_version(&mut self, version: Version) {
+    pub(crate) fn set_version(&mut self, version: Version) {
         self.setups.iter_mut().for_each(|boot| boot.config.version = version);
         for node in self.nodes.iter_mut().flatten() {
             node.config.version = version;
@@ -251,13 +251,13 @@ impl Lab {
     pub(crate) fn node(&mut self, node: usize) -> &mut Node {
         let node = self.nodes[node].as_mut().expect("the node should be running");
         // The caller may modify any state, so disable the cron fast path.
-        node.disturb(&Input::PassEnds);
+        node.invalidate_idle_cron(&Input::PassEnds);
         node
     }
 
     fn tick(&mut self, node: usize) {
         let now = self.now.millis();
-        if !self.nodes[node].as_mut().is_some_and(|node| node.passes_quietly(now)) {
+        if !self.nodes[node].as_mut().is_some_and(|node| node.try_skip_cron(now)) {
             self.input(node, Input::Tick);
         }
     }
@@ -275,8 +275,8 @@ impl Lab {
     /// Returns the peers that are in handshake with `node`.
     pub(crate) fn handshakes(&mut self, node: usize) -> Vec<PeerIx> {
         let table = &self.node(node).bus.table;
-        let strangers = table.order().iter().copied();
-        strangers.filter(|&ix| table.flags(ix).any(Flags::HANDSHAKE)).collect()
+        let peers = table.order().iter().copied();
+        peers.filter(|&ix| table.flags(ix).any(Flags::HANDSHAKE)).collect()
     }
 
     /// Builds a message with the header that `from` would send now.
@@ -298,7 +298,7 @@ impl Lab {
     }
 
     /// Delivers a packet on the sender's outbound link.
-    pub(crate) fn hear(&mut self, to: usize, from: usize, packet: &Packet) {
+    pub(crate) fn deliver(&mut self, to: usize, from: usize, packet: &Packet) {
         let opened = |c: &LabConnection| c.up && c.opener == from && c.acceptor == to;
         let number = self.connections.iter().find(|(_, c)| opened(c)).expect("the nodes should be connected").0;
         let (_, end) = self.end(LinkId(*number as u32 * 2 + 1)).expect("the nodes should be connected");
@@ -307,7 +307,7 @@ impl Lab {
     }
 
     /// Delivers a packet on the receiver's outbound link, as a reply would arrive.
-    pub(crate) fn hear_on_own_link(&mut self, to: usize, from: usize, packet: &Packet) {
+    pub(crate) fn deliver_as_reply(&mut self, to: usize, from: usize, packet: &Packet) {
         let peer = self.peer(to, from);
         let end = self.outbound(to, peer, from);
         self.input(to, Input::Packet(end, packet));
@@ -321,7 +321,7 @@ impl Lab {
     }
 
     /// Clears the recorded log lines, packets, notices and saves.
-    pub(crate) fn forget_records(&mut self) {
+    pub(crate) fn clear_records(&mut self) {
         self.lines.clear();
         self.sent.clear();
         self.notices.clear();
@@ -345,10 +345,10 @@ impl Lab {
     ) -> T {
         let mut ctx = Ctx { now: self.now, ids: &mut self.ids, out: &mut self.out };
         let acting = self.nodes[node].as_mut().expect("the node should be running");
-        acting.disturb(&Input::PassEnds);
+        acting.invalidate_idle_cron(&Input::PassEnds);
         let result = action(acting, &mut ctx);
         acting.before_sleep(&mut ctx);
-        self.carry_out(node);
+        self.execute_effects(node);
         self.settle();
         result
     }
@@ -382,7 +382,7 @@ impl Lab {
     }
 
     /// Connects a client unless it is already connected.
-    fn let_in(&mut self, node: usize, client: LinkId) {
+    fn ensure_connected(&mut self, node: usize, client: LinkId) {
         if self.nodes[node].as_ref().is_some_and(|node| node.clients.get(client).is_none()) {
             self.input(node, Input::ClientAccepted(client));
         }
@@ -391,12 +391,12 @@ impl Lab {
     /// Delivers one input to a node and executes the resulting effects.
     pub(crate) fn input(&mut self, node: usize, input: Input<'_>) {
         if let Input::Command(client, _) = &input {
-            self.let_in(node, *client);
+            self.ensure_connected(node, *client);
         }
         let mut ctx = Ctx { now: self.now, ids: &mut self.ids, out: &mut self.out };
         if let Some(receiver) = self.nodes[node].as_mut() {
             receiver.handle(input, &mut ctx);
-            self.carry_out(node);
+            self.execute_effects(node);
         }
     }
 

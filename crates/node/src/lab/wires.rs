@@ -15,7 +15,7 @@ pub(super) struct LabConnection {
     pub(super) acceptor: usize,
     pub(super) up: bool,
     /// True for a replication link, and false for a bus link.
-    pub(super) replicates: bool,
+    pub(super) is_replication: bool,
 }
 
 /// A background job that completes after a delay.
@@ -74,7 +74,7 @@ impl Lab {
     fn come_up(&mut self, link: LinkId) {
         let Some(connection) = self.connections.get_mut(&link.connection()) else { return };
         connection.up = true;
-        let replicates = connection.replicates;
+        let replicates = connection.is_replication;
         if let Some((node, end)) = self.end(link.other()) {
             self.input(
                 node,
@@ -96,7 +96,7 @@ impl Lab {
     }
 
     fn replicates(&self, link: LinkId) -> bool {
-        self.connections.get(&link.connection()).is_some_and(|connection| connection.replicates)
+        self.connections.get(&link.connection()).is_some_and(|connection| connection.is_replication)
     }
 
     pub(super) fn end(&self, link: LinkId) -> Option<(usize, LinkEnd)> {
@@ -105,7 +105,7 @@ impl Lab {
         let (own, other) = link.own_first(connection.opener, connection.acceptor);
         let end = LinkEnd {
             id: link,
-            peer: (opened && !connection.replicates).then_some(connection.peer),
+            peer: (opened && !connection.is_replication).then_some(connection.peer),
             local_ip: ip(own),
             remote_ip: ip(other),
             remote_port: if opened { 17_000 } else { 40_000 },
@@ -123,7 +123,7 @@ impl Lab {
         }
     }
 
-    pub(super) fn carry_out(&mut self, node: usize) {
+    pub(super) fn execute_effects(&mut self, node: usize) {
         for effect in std::mem::take(&mut self.out.effects) {
             match effect {
                 Effect::BootStepIn(_) => self.queue.push_back(Delivery::Boot(node)),
@@ -176,7 +176,7 @@ impl Lab {
         let found = (0..self.nodes.len()).find(|&node| Some(ip(node)) == to.ip && right_port);
         let peer = peer.unwrap_or(PeerIx(0));
         let acceptor = found.unwrap_or(opener);
-        let connection = LabConnection { opener, peer, acceptor, up: false, replicates };
+        let connection = LabConnection { opener, peer, acceptor, up: false, is_replication: replicates };
         self.connections.insert(link.connection(), connection);
         if self.cut.contains(&(opener, acceptor)) || self.cut.contains(&(acceptor, opener)) {
             return;

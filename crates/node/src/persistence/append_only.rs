@@ -9,7 +9,7 @@
 
 mod size;
 
-pub(crate) use size::Size;
+pub(crate) use size::AofSize;
 
 use crate::Node;
 use crate::config::setting::AppendFsync;
@@ -22,7 +22,7 @@ pub const WRITE_BACK: Span = Span::secs(30);
 
 /// The fsync state of the append-only file.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Syncs {
+pub(crate) struct AofSyncState {
     /// The Unix time of the last fsync, in seconds.
     last: i64,
     /// The time of the oldest write that has not reached the disk.
@@ -36,7 +36,7 @@ impl Node {
         match (self.config.appendonly, self.keys.has_journal()) {
             (false, false) => {}
             (false, true) => self.keys.end_journal(),
-            (true, false) => self.is_synced(ctx.now),
+            (true, false) => self.mark_synced(ctx.now),
             (true, true) if self.keys.is_changed() => self.sync_if_due(ctx),
             (true, true) => {}
         }
@@ -47,34 +47,34 @@ impl Node {
         let now = ctx.now;
         syncs.dirty_since.get_or_insert(now);
         let policy = self.config.append_fsync;
-        let is_told = match policy {
+        let wants_sync = match policy {
             AppendFsync::Always => self.keys.take_touched(),
             AppendFsync::EverySecond => now.secs() > syncs.last,
             AppendFsync::No => false,
         };
-        if is_told && policy == AppendFsync::Always {
+        if wants_sync && policy == AppendFsync::Always {
             ctx.out.effects.push(Effect::SyncKeys);
         }
-        if syncs.is_written_back(now) || (is_told && self.process.disk_syncs) {
-            self.is_synced(now);
+        if syncs.is_written_back(now) || (wants_sync && self.process.disk_syncs) {
+            self.mark_synced(now);
         }
     }
 
     /// Records that the whole file has reached the disk.
-    fn is_synced(&mut self, now: Wall) {
-        self.server.storage.syncs = Syncs { last: now.secs(), dirty_since: None };
+    fn mark_synced(&mut self, now: Wall) {
+        self.server.storage.syncs = AofSyncState { last: now.secs(), dirty_since: None };
         self.keys.begin_journal();
     }
 
     /// Records a completed AOF rewrite. The new file is synced and contains every write so far.
-    pub(crate) fn append_only_file_is_rewritten(&mut self, now: Wall) {
+    pub(crate) fn aof_rewrite_done(&mut self, now: Wall) {
         if self.keys.has_journal() && self.process.disk_syncs {
-            self.is_synced(now);
+            self.mark_synced(now);
         }
     }
 }
 
-impl Syncs {
+impl AofSyncState {
     /// Returns true if the unsynced writes are old enough for the kernel to have written them back.
     pub(crate) fn is_written_back(&self, now: Wall) -> bool {
         self.dirty_since.is_some_and(|since| now.0.saturating_sub(since.0) >= WRITE_BACK.0)
@@ -104,7 +104,7 @@ mod tests {
 
     /// Writes two keys `between` ms apart, cuts the power `after` ms later, and returns the keys
     /// that survive.
-    fn left(mut lab: Lab, between: u64, after: u64) -> Vec<String> {
+    fn survivors(mut lab: Lab, between: u64, after: u64) -> Vec<String> {
         lab.ask(0, "SET first v");
         lab.run(between);
         lab.ask(0, "SET last v");
@@ -118,25 +118,25 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_outlives_a_failure_of_the_power() {
-        assert_eq!(left(alone("always", true), 10, 0), ["first", "last"]);
-        assert_eq!(left(alone("everysec", true), 10, 0), ["first"]);
-        assert_eq!(left(alone("everysec", true), 10, 1_200), ["first", "last"]);
-        assert_eq!(left(alone("no", true), 10, 20_000), [""; 0]);
-        assert_eq!(left(alone("no", true), 10, 30_200), ["first", "last"]);
-        assert_eq!(left(alone("no", true), 31_000, 5_000), ["first"]);
+    fn synced_writes_survive_power_failure() {
+        assert_eq!(survivors(alone("always", true), 10, 0), ["first", "last"]);
+        assert_eq!(survivors(alone("everysec", true), 10, 0), ["first"]);
+        assert_eq!(survivors(alone("everysec", true), 10, 1_200), ["first", "last"]);
+        assert_eq!(survivors(alone("no", true), 10, 20_000), [""; 0]);
+        assert_eq!(survivors(alone("no", true), 10, 30_200), ["first", "last"]);
+        assert_eq!(survivors(alone("no", true), 31_000, 5_000), ["first"]);
     }
 
     #[test]
-    fn a_disk_that_only_says_that_it_syncs_has_what_the_kernel_wrote_back() {
+    fn disk_that_ignores_fsync_relies_on_writeback() {
         for policy in ["always", "everysec"] {
-            assert_eq!(left(alone(policy, false), 10, 5_000), [""; 0], "{policy}");
-            assert_eq!(left(alone(policy, false), 10, 30_200), ["first", "last"], "{policy}");
+            assert_eq!(survivors(alone(policy, false), 10, 5_000), [""; 0], "{policy}");
+            assert_eq!(survivors(alone(policy, false), 10, 30_200), ["first", "last"], "{policy}");
         }
     }
 
     #[test]
-    fn a_kernel_writes_back_also_if_the_process_does_nothing() {
+    fn writeback_happens_while_process_is_idle() {
         for (seconds, keys) in [(29, 0), (31, 1)] {
             let mut lab = alone("no", true);
             lab.ask(0, "SET k v");
@@ -152,11 +152,11 @@ mod tests {
         lab.ask(0, "SET k v");
         lab.ask(0, "BGREWRITEAOF");
         lab.run(2_000);
-        assert_eq!(left(lab, 10, 10), ["k"]);
+        assert_eq!(survivors(lab, 10, 10), ["k"]);
     }
 
     #[test]
-    fn what_was_written_is_synced_once_also_if_the_disk_ignores_it() {
+    fn each_write_is_synced_once_even_if_ignored() {
         let mut lab = alone("always", false);
         lab.ask(0, "SET k v");
         let is_sync = |effect: &Effect| matches!(effect, Effect::SyncKeys);
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_failure_of_the_power_loses_what_was_written() {
+    fn unsynced_writes_survive_a_kill() {
         let mut lab = alone("no", true);
         lab.ask(0, "SET k v");
         let keys = lab.nodes[0].take().unwrap().surviving_keys(Death::Killed).unwrap();
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_is_killed_before_it_has_read_its_keys_leaves_them() {
+    fn kill_before_loading_keeps_keys_on_disk() {
         let mut found = Keyspace::default();
         found.insert_string(b"k", b"v");
         for appendonly in [false, true] {
@@ -197,16 +197,16 @@ mod tests {
     }
 
     #[test]
-    fn an_append_only_file_that_is_switched_on_later_begins_with_what_is_there() {
+    fn enabling_aof_includes_existing_keys() {
         let mut lab = alone("no", true);
         lab.ask(0, "CONFIG SET appendonly no");
         lab.ask(0, "SET k v");
         lab.ask(0, "CONFIG SET appendonly yes");
-        assert_eq!(left(lab, 10, 10), ["k"]);
+        assert_eq!(survivors(lab, 10, 10), ["k"]);
     }
 
     #[test]
-    fn a_reply_waits_for_the_sync_only_if_every_write_is_synced() {
+    fn only_appendfsync_always_delays_replies() {
         for (policy, waits) in [("always", true), ("everysec", false)] {
             let mut lab = alone(policy, true);
             lab.ask(0, "SET k v");

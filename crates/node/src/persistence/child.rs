@@ -46,7 +46,7 @@ impl Child {
         self.pid
     }
 
-    pub(crate) fn runs(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.end.is_none()
     }
 }
@@ -87,7 +87,7 @@ const SAVE_BASE: (Span, Span) = (Span::micros(1_200), Span::micros(2_600));
 /// waits for the parent's last changes.
 const REWRITE_BASE: (Span, Span) = (Span::millis(25), Span::millis(30));
 /// The time that a streaming child takes to exit after it has sent everything.
-const LAST_BREATH: Span = Span::micros(300);
+const CHILD_EXIT_DELAY: Span = Span::micros(300);
 
 impl Node {
     fn fork(&mut self, ctx: &mut Ctx<'_>, task: ChildTask) -> u32 {
@@ -137,8 +137,8 @@ impl Node {
     /// Forks a child that streams the dataset to replicas.
     pub(crate) fn stream_in_background(&mut self, ctx: &mut Ctx<'_>) {
         let pid = self.fork(ctx, ChildTask::Stream);
-        let way = STREAM_TARGET.get(self.config.version.release());
-        notice!(self, ctx, "Background RDB transfer started by pid {pid}{way}");
+        let target = STREAM_TARGET.get(self.config.version.release());
+        notice!(self, ctx, "Background RDB transfer started by pid {pid}{target}");
     }
 
     /// Lets the streaming child exit once it has sent the whole dataset.
@@ -151,7 +151,7 @@ impl Node {
             self.child_log(ctx, pid, &dump_is_done(dump));
         }
         self.child_log(ctx, pid, "RDB: 0 MB of memory used by copy-on-write");
-        ctx.out.effects.push(Effect::Fork { pid, runs: LAST_BREATH });
+        ctx.out.effects.push(Effect::Fork { pid, runs: CHILD_EXIT_DELAY });
     }
 
     /// Lets the slot migration child exit once it has sent all keys.
@@ -159,7 +159,7 @@ impl Node {
         let Some(child) = self.server.storage.child.as_ref() else { return };
         let pid = child.pid;
         self.child_log(ctx, pid, SLOTS_CHILD_MEMORY.get(self.config.version.release()));
-        ctx.out.effects.push(Effect::Fork { pid, runs: LAST_BREATH });
+        ctx.out.effects.push(Effect::Fork { pid, runs: CHILD_EXIT_DELAY });
     }
 
     /// Starts a `BGSAVE`. If another child is running, the save is queued when `schedule` is set
@@ -205,7 +205,7 @@ impl Node {
             ChildTask::Stream | ChildTask::Slots => {}
             ChildTask::Rewrite => {
                 self.server.storage.rewritten_at = Some(child.started);
-                self.append_only_file_is_rewritten(ctx.now);
+                self.aof_rewrite_done(ctx.now);
                 notice!(self, ctx, "AOF rewrite child asks to stop sending diffs.");
                 for text in [
                     "Parent agreed to stop sending diffs. Finalizing AOF...",

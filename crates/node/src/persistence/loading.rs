@@ -13,7 +13,7 @@ use crate::Node;
 use crate::config::DisklessLoad;
 use crate::effect::{Ctx, Effect, Exit, LinkEnd, LinkId, LinkLoss};
 use crate::wire::replication::{Position, ReplMessage};
-use sim_store::keys::dump::{self, Dump, MEMORY_WHEN_CREATED, Mark, NOTICEABLE};
+use sim_store::keys::dump::{self, Dump, MEMORY_WHEN_CREATED, DumpOffset, MIN_SCHEDULED_DURATION};
 use sim_store::keys::footprint::Footprint;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::rules::Since;
@@ -74,7 +74,7 @@ enum Unread {
 
 impl Loading {
     fn is_from(&self, link: LinkId) -> bool {
-        matches!(self.purpose, LoadPurpose::Synchronize { link: mine, .. } if mine == link)
+        matches!(self.purpose, LoadPurpose::Synchronize { link: master_link, .. } if master_link == link)
     }
 
     /// Returns true if this is the load at startup.
@@ -83,7 +83,7 @@ impl Loading {
     }
 
     /// Returns the number of bytes and keys loaded so far.
-    fn progress(&self) -> Mark {
+    fn progress(&self) -> DumpOffset {
         self.dump.part_begins(self.done)
     }
 
@@ -145,7 +145,7 @@ impl Node {
 
     /// Returns true if the node accepts bus connections. It does not while it loads at startup
     /// (15.37).
-    pub fn takes_in_peers(&self) -> bool {
+    pub fn accepts_bus_links(&self) -> bool {
         self.loading.as_ref().is_none_or(|loading| !loading.is_at_start())
     }
 
@@ -173,7 +173,7 @@ impl Node {
             None => LoadSource::File,
         };
         let saved = dump.keys.saved_at.unwrap_or(ctx.now.secs());
-        self.tell_of_file(ctx, saved);
+        self.log_rdb_metadata(ctx, saved);
         self.begin_loading(ctx, dump, source, LoadPurpose::Synchronize { link, goal });
     }
 
@@ -208,11 +208,11 @@ impl Node {
             newline_at: 0,
             unread: Vec::new(),
         });
-        self.load_on(ctx);
+        self.load_next_part(ctx);
     }
 
     /// Loads the next part, or waits for it.
-    fn load_on(&mut self, ctx: &mut Ctx<'_>) {
+    fn load_next_part(&mut self, ctx: &mut Ctx<'_>) {
         let delay = self.config.key_load_delay;
         let limit = Span::secs(self.config.repl_timeout.unsigned_abs());
         let Some(loading) = &mut self.loading else { return };
@@ -223,7 +223,7 @@ impl Node {
                 takes = takes + dump::handling_time(loading.dump.part(part).bytes);
             }
             LoadSource::Connection { arrived, .. } if *arrived > part => {}
-            LoadSource::Connection { cut: true, .. } => return self.break_off_loading(ctx),
+            LoadSource::Connection { cut: true, .. } => return self.abort_loading(ctx),
             LoadSource::Connection { reading, .. } => {
                 *reading = true;
                 if let LoadPurpose::Synchronize { link, .. } = loading.purpose {
@@ -239,7 +239,7 @@ impl Node {
             ctx.out.effects.push(Effect::LoadFor(takes));
             return;
         }
-        if takes < NOTICEABLE {
+        if takes < MIN_SCHEDULED_DURATION {
             takes = Span::ZERO;
         } else {
             ctx.out.effects.push(Effect::Sleep(takes));
@@ -250,8 +250,8 @@ impl Node {
     /// Resumes the load after pending events have been served.
     pub(crate) fn load_step(&mut self, ctx: &mut Ctx<'_>) {
         self.process.cached_time = ctx.now.millis();
-        self.tell_master_that_i_load(ctx);
-        self.load_on(ctx);
+        self.send_loading_keepalive(ctx);
+        self.load_next_part(ctx);
     }
 
     /// Treats a read timeout during a diskless load as a lost connection.
@@ -261,11 +261,11 @@ impl Node {
             && *reading
         {
             (*reading, *cut) = (false, true);
-            self.load_on(ctx);
+            self.load_next_part(ctx);
         }
     }
 
-    fn tell_master_that_i_load(&mut self, ctx: &mut Ctx<'_>) {
+    fn send_loading_keepalive(&mut self, ctx: &mut Ctx<'_>) {
         let now = self.unix_now();
         let Some(loading) = &mut self.loading else { return };
         if let LoadPurpose::Synchronize { link, .. } = loading.purpose
@@ -292,7 +292,7 @@ impl Node {
             (LoadSource::Connection { arrived, reading, .. }, ReplMessage::DumpPart(_, part)) => {
                 *arrived = part + 1;
                 if std::mem::take(reading) {
-                    self.load_on(ctx);
+                    self.load_next_part(ctx);
                 }
             }
             (_, message) => loading.unread.push(Unread::Message(message)),
@@ -315,7 +315,7 @@ impl Node {
             LoadSource::Connection { cut, reading, .. } => {
                 *cut = true;
                 if std::mem::take(reading) {
-                    self.load_on(ctx);
+                    self.load_next_part(ctx);
                 }
             }
             LoadSource::File => loading.unread.push(Unread::Lost(end, loss)),
@@ -354,13 +354,13 @@ impl Node {
                     self.bus.open_slots_of_master(&loading.dump.open_slots);
                 }
                 self.synchronized(ctx, link, goal);
-                self.read_on(ctx, link, loading.unread);
+                self.process_deferred(ctx, link, loading.unread);
             }
         }
     }
 
     /// Aborts a diskless load whose connection was lost.
-    fn break_off_loading(&mut self, ctx: &mut Ctx<'_>) {
+    fn abort_loading(&mut self, ctx: &mut Ctx<'_>) {
         let Some(loading) = self.loading.take() else { return };
         let offset = loading.progress().bytes;
         for text in [
@@ -385,7 +385,7 @@ impl Node {
         }
     }
 
-    fn read_on(&mut self, ctx: &mut Ctx<'_>, link: LinkId, unread: Vec<Unread>) {
+    fn process_deferred(&mut self, ctx: &mut Ctx<'_>, link: LinkId, unread: Vec<Unread>) {
         for what in unread {
             match what {
                 Unread::Message(message) => self.upstream_message(ctx, link, message),
@@ -395,7 +395,7 @@ impl Node {
     }
 
     /// Handles SIGTERM during a load by exiting without saving (Appendix B.1).
-    pub(crate) fn give_up_loading(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn terminate_while_loading(&mut self, ctx: &mut Ctx<'_>) {
         warning!(self, ctx, "Received shutdown signal during loading, exiting now.");
         ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
     }
@@ -429,10 +429,10 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_starts_with_much_to_load_refuses_commands_and_peers_meanwhile_15_37() {
+    fn startup_load_rejects_commands_and_peers_15_37() {
         let mut lab = starting(false);
         assert!(lab.node(0).is_loading());
-        assert!(!lab.node(0).takes_in_peers());
+        assert!(!lab.node(0).accepts_bus_links());
         let refusal = Reply::Error("LOADING Redis is loading the dataset in memory".to_owned());
         assert_eq!(lab.ask(0, "CLUSTER INFO"), refusal);
         assert_eq!(lab.ask(0, "PING"), refusal);
@@ -448,7 +448,7 @@ mod tests {
             assert!(info.lines().any(|one| one == line), "{line} {info}");
         }
         lab.run(150);
-        assert!(lab.node(0).takes_in_peers());
+        assert!(lab.node(0).accepts_bus_links());
         let loaded =
             |line: &crate::lab::LabLogLine| line.text.starts_with("DB loaded from disk: 0.10");
         assert!(lab.lines.iter().any(loaded));
@@ -458,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_dies_while_it_loads_leaves_its_files_as_they_were() {
+    fn kill_during_load_keeps_files() {
         for appendonly in [false, true] {
             let mut lab = starting(appendonly);
             assert!(lab.node(0).is_loading());
@@ -468,7 +468,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_is_told_to_end_while_it_loads_saves_nothing_b_1() {
+    fn shutdown_during_load_saves_nothing_b_1() {
         let mut lab = starting(false);
         lab.input(0, crate::effect::Input::Terminate);
         assert!(lab.logged(0, "Received shutdown signal during loading, exiting now."));
@@ -482,7 +482,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_can_take_their_time() {
+    fn key_delay_handles_all_signs() {
         assert_eq!(key_delay(10, 50), Span::micros(500));
         assert_eq!(key_delay(10, -3), Span::micros(3));
         assert_eq!(key_delay(10, 0), Span::ZERO);

@@ -13,7 +13,7 @@ use crate::Node;
 use crate::config::Config;
 use crate::effect::end::Death;
 use crate::effect::{Ctx, Effect, Exit};
-use crate::persistence::append_only::{self, Syncs};
+use crate::persistence::append_only::{self, AofSyncState};
 use crate::persistence::child::{Child, ChildTask, LOGS_DUMP_SUMMARY};
 use crate::persistence::loading::{Loading, key_delay};
 use sim_store::keys::dump::Dump;
@@ -45,8 +45,8 @@ pub struct Storage {
     pub(crate) rewrite_scheduled: bool,
     /// The Unix time of the last AOF rewrite, in seconds.
     pub(super) rewritten_at: Option<i64>,
-    pub(super) syncs: Syncs,
-    pub(crate) append_only_size: append_only::Size,
+    pub(super) syncs: AofSyncState,
+    pub(crate) append_only_size: append_only::AofSize,
     save_at_exit: bool,
     /// The `avg_ttl` for `INFO` as of the last cron run, in milliseconds.
     pub(crate) mean_ttl: i64,
@@ -54,7 +54,7 @@ pub struct Storage {
 
 /// The save option of `SHUTDOWN`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum WhatToSave {
+pub(crate) enum ShutdownSave {
     /// Save only if save points are configured.
     Configured,
     /// `SHUTDOWN SAVE`.
@@ -115,13 +115,13 @@ impl Node {
         let dump = Arc::new(Dump::new(found));
         if self.config.appendonly {
             self.server.storage.rewritten_at = dump.keys.saved_at;
-            self.server.storage.append_only_size = append_only::Size::found(&dump);
+            self.server.storage.append_only_size = append_only::AofSize::found(&dump);
             self.begin_append_only_file(ctx);
         } else {
             if LOGS_CLEANING.is_in(self.config.version.release()) {
                 notice!(self, ctx, "{CLEANING}");
             }
-            self.tell_of_file(ctx, dump.keys.saved_at.unwrap_or(now));
+            self.log_rdb_metadata(ctx, dump.keys.saved_at.unwrap_or(now));
             self.server.storage.file = Some(Arc::clone(&dump));
         }
         self.load_at_start(ctx, dump);
@@ -131,7 +131,7 @@ impl Node {
     pub(crate) fn begin_append_only_file(&self, ctx: &mut Ctx<'_>) {
         let Some(rewritten) = self.server.storage.rewritten_at else { return };
         notice!(self, ctx, "Reading RDB preamble from AOF file...");
-        self.tell_of_file(ctx, rewritten);
+        self.log_rdb_metadata(ctx, rewritten);
         notice!(self, ctx, "RDB has an AOF tail");
         notice!(self, ctx, "Reading the remaining AOF tail...");
     }
@@ -146,14 +146,14 @@ impl Node {
                 self.resume_replication(ctx, position);
             }
             if self.is_master() {
-                self.drop_dead_keys(ctx.now.millis());
+                self.drop_expired_keys(ctx.now.millis());
             }
         }
         self.serve(ctx);
     }
 
     /// Logs the metadata of an RDB file that is being loaded.
-    pub(crate) fn tell_of_file(&self, ctx: &mut Ctx<'_>, saved: i64) {
+    pub(crate) fn log_rdb_metadata(&self, ctx: &mut Ctx<'_>, saved: i64) {
         let age = (ctx.now.secs() - saved).max(0);
         let version = self.config.version;
         notice!(self, ctx, "Loading RDB produced by version {version}");
@@ -166,23 +166,23 @@ impl Node {
     pub(crate) fn load_file(&mut self, ctx: &mut Ctx<'_>) -> bool {
         self.empty_keys();
         let Some(file) = self.server.storage.file.clone() else { return false };
-        self.tell_of_file(ctx, file.keys.saved_at.unwrap_or(ctx.now.secs()));
+        self.log_rdb_metadata(ctx, file.keys.saved_at.unwrap_or(ctx.now.secs()));
         self.keys = file.keys.loaded();
         self.keys.end_journal();
         if self.is_master() {
-            self.drop_dead_keys(ctx.now.millis());
+            self.drop_expired_keys(ctx.now.millis());
         }
         true
     }
 
     /// Removes expired keys, which a master skips when it loads an RDB file.
-    fn drop_dead_keys(&mut self, now: Millis) {
-        for key in self.dead_keys(now) {
+    fn drop_expired_keys(&mut self, now: Millis) {
+        for key in self.expired_keys(now) {
             self.keys.remove(&key);
         }
     }
 
-    fn dead_keys(&self, now: Millis) -> Vec<Vec<u8>> {
+    fn expired_keys(&self, now: Millis) -> Vec<Vec<u8>> {
         let dead = self.keys.deadlines().take_while(|(deadline, _)| *deadline < now);
         dead.map(|(_, key)| key.to_vec()).collect()
     }
@@ -248,7 +248,7 @@ impl Node {
 
     /// Returns true if `serverCron` has no persistence or expiry work until the next command or
     /// [save point](Node::next_save).
-    pub(crate) fn keeps_files_as_they_are(&self) -> bool {
+    pub(crate) fn is_storage_idle(&self) -> bool {
         let storage = &self.server.storage;
         !self.config.appendonly
             && storage.child.is_none()
@@ -288,7 +288,7 @@ impl Node {
     pub(crate) fn active_expire(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now.millis();
         let expiring = self.keys.expiring();
-        if self.server.active_expire && self.keys.has_dead_fields(now) && self.is_master() {
+        if self.server.active_expire && self.keys.has_expired_fields(now) && self.is_master() {
             self.expire_fields(ctx);
         }
         if !self.server.active_expire
@@ -300,7 +300,7 @@ impl Node {
         {
             return;
         }
-        let dead = self.dead_keys(now);
+        let dead = self.expired_keys(now);
         self.server.stats.note_stale(dead.len(), expiring);
         for key in dead {
             self.expire(ctx, &key);
@@ -311,7 +311,7 @@ impl Node {
 
     /// Saves the dataset and configuration before the process exits (`prepareForShutdown`, Appendix
     /// B.1).
-    pub(crate) fn prepare_for_shutdown(&mut self, ctx: &mut Ctx<'_>, what: WhatToSave) {
+    pub(crate) fn prepare_for_shutdown(&mut self, ctx: &mut Ctx<'_>, what: ShutdownSave) {
         warning!(self, ctx, "User requested shutdown...");
         self.count_replicas_in_sync(ctx);
         if let Some(child) = self.server.storage.child.take() {
@@ -330,9 +330,9 @@ impl Node {
         let saves = match what {
             // A partially loaded dataset is never saved.
             _ if self.is_loading() => false,
-            WhatToSave::Configured => !self.config.save.is_empty(),
-            WhatToSave::Everything => true,
-            WhatToSave::Nothing => false,
+            ShutdownSave::Configured => !self.config.save.is_empty(),
+            ShutdownSave::Everything => true,
+            ShutdownSave::Nothing => false,
         };
         if saves {
             notice!(self, ctx, "Saving the final RDB snapshot before exiting.");
@@ -350,7 +350,7 @@ impl Node {
         if kept("daemonize") == "yes" || !kept("pidfile").is_empty() {
             notice!(self, ctx, "Removing the pid file.");
         }
-        self.appoint_successor(ctx);
+        self.request_shutdown_failover(ctx);
         if self.in_cluster_mode() && SAVES_NODES_CONF_AT_EXIT.is_in(release) {
             notice!(self, ctx, "Saving the cluster configuration file before exiting.");
             self.bus.save_config(ctx, true);
@@ -373,7 +373,7 @@ impl Node {
 
     /// Shuts down in response to SIGTERM, from the next `serverCron` (Appendix B.1).
     pub(crate) fn terminate(&mut self, ctx: &mut Ctx<'_>) {
-        self.prepare_for_shutdown(ctx, WhatToSave::Configured);
+        self.prepare_for_shutdown(ctx, ShutdownSave::Configured);
         ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
     }
 

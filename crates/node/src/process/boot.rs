@@ -14,7 +14,7 @@ use crate::process::server::Server;
 use crate::process::{Boot, BootStage, Process};
 use crate::replication::Replication;
 use crate::table::PeerIx;
-use crate::wire::section::GivenNames;
+use crate::wire::section::AnnouncedNames;
 use sim_store::rng::{Purpose, Stream};
 use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::text::log::{Level, Role};
@@ -44,7 +44,7 @@ const OPEN_BUS_WARNING: &str = "WARNING: the cluster bus port is not authenticat
     reachable by trusted hosts only.";
 
 /// The duration range of each startup stage, measured on real servers.
-mod pace {
+mod stage_durations {
     use sim_store::time::Span;
 
     pub(super) const READING_CONFIG: (Span, Span) = (Span::micros(50), Span::micros(700));
@@ -56,7 +56,7 @@ mod pace {
 }
 
 /// An upper bound on the duration of an election that succeeds at the first attempt.
-const ELECTION_TAKES: Span = Span::secs(2);
+const MAX_ELECTION_TIME: Span = Span::secs(2);
 
 /// An error that prevents a process from starting.
 enum Fatal {
@@ -118,8 +118,8 @@ impl Node {
             memory: super::memory::MemoryShare::default(),
         };
         let (version, pid) = (node.config.version, node.process.pid);
-        if version.release().names_nodes() {
-            node.warn_before_all(ctx);
+        if version.release().logs_node_names() {
+            node.log_early_warnings(ctx);
         }
         node.log_as_child(ctx, "oO0OoO0OoO0Oo Redis is starting oO0OoO0OoO0Oo".to_owned());
         node.log_as_child(
@@ -128,7 +128,7 @@ impl Node {
                 "Redis version={version}, bits=64, commit=00000000, modified=0, pid={pid}, just started"
             ),
         );
-        node.enter(ctx, BootStage::ReadingConfig, pace::READING_CONFIG);
+        node.enter(ctx, BootStage::ReadingConfig, stage_durations::READING_CONFIG);
         node
     }
 
@@ -137,32 +137,32 @@ impl Node {
         match self.process.stage {
             BootStage::ReadingConfig => {
                 self.log_as_child(ctx, "Configuration loaded".to_owned());
-                self.enter(ctx, BootStage::SettingUp, pace::SETTING_UP);
+                self.enter(ctx, BootStage::SettingUp, stage_durations::SETTING_UP);
             }
             BootStage::SettingUp => {
                 self.set_up(ctx);
                 if !self.can_listen(ctx) {
-                    return self.give_up(ctx, &Fatal::Address);
+                    return self.abort_startup(ctx, &Fatal::Address);
                 }
-                if self.config.version.release().names_nodes() {
-                    self.tell_port(ctx);
+                if self.config.version.release().logs_node_names() {
+                    self.log_port(ctx);
                 }
                 match self.config.mode {
                     Mode::Cluster => {
-                        self.enter(ctx, BootStage::ReadingNodesConf, pace::READING_NODES_CONF);
+                        self.enter(ctx, BootStage::ReadingNodesConf, stage_durations::READING_NODES_CONF);
                     }
                     Mode::Standalone => {
-                        self.enter(ctx, BootStage::OpeningPorts, pace::OPENING_PORTS)
+                        self.enter(ctx, BootStage::OpeningPorts, stage_durations::OPENING_PORTS)
                     }
                 }
             }
             BootStage::ReadingNodesConf => match self.read_nodes_conf(ctx) {
                 Ok(pace) => self.enter(ctx, BootStage::OpeningPorts, pace),
-                Err(fatal) => self.give_up(ctx, &fatal),
+                Err(fatal) => self.abort_startup(ctx, &fatal),
             },
             BootStage::OpeningPorts => {
                 self.open_ports(ctx);
-                self.enter(ctx, BootStage::LoadingKeys, pace::LOADING_KEYS);
+                self.enter(ctx, BootStage::LoadingKeys, stage_durations::LOADING_KEYS);
             }
             BootStage::LoadingKeys => {
                 self.load_dataset(ctx);
@@ -208,7 +208,7 @@ impl Node {
     }
 
     /// Logs the configuration and host warnings that come first in the log since Redis 7.2.
-    fn warn_before_all(&self, ctx: &mut Ctx<'_>) {
+    fn log_early_warnings(&self, ctx: &mut Ctx<'_>) {
         let release = self.config.version.release();
         if self.in_cluster_mode() && !CLUSTER_HAS_DATABASES.is_in(release) {
             let text =
@@ -252,28 +252,28 @@ impl Node {
             (Some(text), _) => {
                 let conf = NodesConf::parse(&text).map_err(Fatal::NodesConf)?;
                 self.bus.load(ctx.ids, &conf, now).map_err(Fatal::NodesConf)?;
-                self.bus.know_names(ctx.ids, GivenNames::in_nodes_conf(&text));
+                self.bus.load_names(ctx.ids, AnnouncedNames::in_nodes_conf(&text));
                 self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &conf.unknown_vars));
                 self.return_to_cluster(ctx, now)
             }
             (None, Some(cluster)) => {
                 let me = self.process.given_id;
                 self.bus.join_formed(ctx.ids, &cluster, me, now).map_err(Fatal::NodesConf)?;
-                self.bus.know_names(ctx.ids, cluster.given_names().to_vec());
+                self.bus.load_names(ctx.ids, cluster.given_names().to_vec());
                 self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &[]));
                 self.return_to_cluster(ctx, now)
             }
             (None, None) => {
                 let given_id = self.process.given_id;
                 self.with_bus(ctx, |bus, ctx| bus.begin_alone(ctx, given_id));
-                pace::FIRST_SAVE
+                stage_durations::FIRST_SAVE
             }
         };
         if self.config.port > MAX_PORT {
             return Err(Fatal::Port);
         }
         match ctx.out.beliefs {
-            true => self.tell_beliefs(ctx, true),
+            true => self.publish_view(ctx, true),
             false => self.bus.announce_all(ctx),
         }
         self.with_bus(ctx, Bus::take_configured_ports);
@@ -289,23 +289,23 @@ impl Node {
             self.bus.save_config(ctx, true);
         }
         if self.process.is_restarted {
-            self.bus.is_back(now);
+            self.bus.note_restart(now);
         }
         let (me, table) = (self.bus.myself, &self.bus.table);
         // A newly promoted master may still list its old master as a master without slots.
         let may_follow = |&node: &PeerIx| {
             node != me && table.flags(node).is_master() && !self.bus.owns_slots(node)
         };
-        let gives_way = self.process.is_restarted
+        let defers_to_replica = self.process.is_restarted
             && self.bus.owns_slots(me)
             && (!table.replicas(me).is_empty() || table.order().iter().any(may_follow))
             && self.bus.rules.version.has(Rule::RestartedMastersGiveWay);
-        if !gives_way {
-            return pace::OPENING_PORTS;
+        if !defers_to_replica {
+            return stage_durations::OPENING_PORTS;
         }
         let timeout = Span::millis(self.config.node_timeout.0.unsigned_abs());
         // The margin covers a replica that is itself partitioned for a while.
-        let pause = timeout.times(6) + ELECTION_TAKES;
+        let pause = timeout.times(6) + MAX_ELECTION_TIME;
         (pause, pause)
     }
 
@@ -320,7 +320,7 @@ impl Node {
         }
     }
 
-    fn give_up(&mut self, ctx: &mut Ctx<'_>, fatal: &Fatal) {
+    fn abort_startup(&mut self, ctx: &mut Ctx<'_>, fatal: &Fatal) {
         match fatal {
             Fatal::Address => {}
             Fatal::Port => {
@@ -343,15 +343,15 @@ impl Node {
     }
 
     /// Logs the mode and port. Since Redis 7.2, this happens before `nodes.conf` is read.
-    fn tell_port(&self, ctx: &mut Ctx<'_>) {
-        let (mode, port) = (self.config.mode.word(), self.config.port);
+    fn log_port(&self, ctx: &mut Ctx<'_>) {
+        let (mode, port) = (self.config.mode.as_str(), self.config.port);
         notice!(self, ctx, "Running mode={mode}, port={port}.");
     }
 
     fn open_ports(&mut self, ctx: &mut Ctx<'_>) {
         let release = self.config.version.release();
-        if !release.names_nodes() {
-            self.tell_port(ctx);
+        if !release.logs_node_names() {
+            self.log_port(ctx);
         }
         let somaxconn = self.process.host.somaxconn;
         if somaxconn < TCP_BACKLOG {
@@ -366,7 +366,7 @@ impl Node {
             notice!(self, ctx, "Static Module 'lua' successfully loaded");
         }
         warning!(self, ctx, "Server initialized");
-        if self.process.host.overcommit_warning && !release.names_nodes() {
+        if self.process.host.overcommit_warning && !release.logs_node_names() {
             warning!(self, ctx, "{OVERCOMMIT_WARNING}");
         }
     }
@@ -394,9 +394,9 @@ mod tests {
     }
 
     #[test]
-    fn a_new_node_logs_what_the_server_logs_13_3() {
+    fn startup_log_matches_redis_13_3() {
         let lab = Lab::alone(1);
-        let mine = format!("No cluster configuration found, I'm {}", id(0));
+        let identity_line = format!("No cluster configuration found, I'm {}", id(0));
         assert_eq!(
             texts(&lab),
             [
@@ -404,7 +404,7 @@ mod tests {
                 "Redis version=6.2.3, bits=64, commit=00000000, modified=0, pid=1000, just started",
                 "Configuration loaded",
                 "monotonic clock: POSIX clock_gettime",
-                mine.as_str(),
+                identity_line.as_str(),
                 "Running mode=cluster, port=7000.",
                 "Server initialized",
                 super::OVERCOMMIT_WARNING,
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_server_has_no_nodes_conf_and_says_what_it_is_13_3() {
+    fn standalone_startup_has_no_nodes_conf_13_3() {
         let config = Config { mode: Mode::Standalone, ..Config::default() };
         let mut lab = Lab::start(1, |_| Disk::default(), config);
         assert_eq!(
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_server_may_have_a_port_without_room_for_a_bus_port_1_2_3() {
+    fn standalone_server_may_use_high_port_1_2_3() {
         let config = Config { mode: Mode::Standalone, ..Config::default() };
         let mut lab = Lab::start(1, |_| Disk::default(), config.clone());
         lab.kill(0);
@@ -447,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_machine_is_complained_about_13_3() {
+    fn low_host_limits_are_logged_13_3() {
         let mut lab = Lab::alone(1);
         lab.lines.clear();
         lab.act(0, |node, ctx| {
@@ -479,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ports_are_those_of_the_running_configuration_12_3_11() {
+    fn configured_ports_override_nodes_conf_12_3_11() {
         let mut lab = with_nodes_conf(&format!(
             "{} 10.9.9.9:1234@5678 myself,master - 0 0 0 connected\n",
             id(0)
@@ -538,7 +538,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_forgets_what_is_not_in_nodes_conf_b_5() {
+    fn restart_loses_unpersisted_state_b_5() {
         let mut lab = Lab::formed(4, 1, 15_000);
         lab.run(3_000);
         lab.ask(0, &format!("CLUSTER FORGET {}", id(3)));
@@ -547,9 +547,9 @@ mod tests {
         assert!(node.bus.sent[0] > 0 && node.bus.blacklist.len() == 1);
         node.bus.table.peer_mut(replica).repl_offset = 77;
         node.bus.table.history_mut(peer).voted_time = sim_store::time::Millis(1);
-        let mut accusation = lab.message(2, MessageType::Ping);
-        accusation.gossip.push(lab.gossip(1, Flags::MASTER | Flags::PFAIL));
-        lab.hear(0, 2, &accusation);
+        let mut ping = lab.message(2, MessageType::Ping);
+        ping.gossip.push(lab.gossip(1, Flags::MASTER | Flags::PFAIL));
+        lab.deliver(0, 2, &ping);
         assert_eq!(lab.node(0).bus.table.fail_reports(peer).len(), 1);
         lab.act(0, |node, ctx| {
             node.bus.start_handshake(ctx, crate::lab::endpoint(9));

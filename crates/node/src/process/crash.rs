@@ -41,13 +41,13 @@ impl Node {
 
     /// Discards the effects that follow the process's exit, along with the output that was still
     /// buffered when it died (§0.1.2).
-    pub(crate) fn cut_off(ctx: &mut Ctx<'_>) {
+    pub(crate) fn discard_effects_after_exit(ctx: &mut Ctx<'_>) {
         let effects = &mut ctx.out.effects;
         let end = effects.iter().position(|effect| matches!(effect, Effect::Exit(_)));
         effects.truncate(end.map_or(0, |end| end + 1));
         let ended = effects.iter().rposition(|effect| matches!(effect, Effect::PassEnds));
         let pass = effects.split_off(ended.map_or(0, |at| at + 1));
-        effects.extend(pass.into_iter().filter(|effect| !effect.leaves_the_process()));
+        effects.extend(pass.into_iter().filter(|effect| !effect.is_output()));
     }
 
     fn report_fault(&self, ctx: &mut Ctx<'_>, fault: &Bug) {
@@ -81,8 +81,8 @@ mod tests {
     use sim_store::resp::args;
 
     #[test]
-    fn what_a_real_server_dies_of_is_said_in_its_report_b_3() {
-        for (words, said) in [
+    fn crash_report_names_the_cause_b_3() {
+        for (words, expected) in [
             ("DEBUG ASSERT", "==> debug.c:496 '1 == 2' is not true"),
             (
                 "DEBUG PANIC",
@@ -99,7 +99,7 @@ mod tests {
             lab.ask(0, "SADD set a");
             lab.replies.clear();
             lab.input(0, Input::Command(CLIENT, args(words.split(' ')).into()));
-            assert!(lab.logged(0, said), "{words}: {:?}", lab.lines);
+            assert!(lab.logged(0, expected), "{words}: {:?}", lab.lines);
             assert_eq!(lab.exits, [(0, Exit::Crash)], "{words}");
             assert!(lab.replies.is_empty(), "{words}");
         }

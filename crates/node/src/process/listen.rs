@@ -8,7 +8,7 @@ use crate::effect::Ctx;
 
 /// One entry in the `bind` list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Bound {
+enum BindAddress {
     /// A wildcard for one address family: `*`, `0.0.0.0`, `::*` or `::`.
     Any {
         v6: bool,
@@ -16,23 +16,23 @@ enum Bound {
     One(IpAddr),
 }
 
-impl Bound {
-    fn parse(word: &str) -> Option<Bound> {
+impl BindAddress {
+    fn parse(word: &str) -> Option<BindAddress> {
         Some(match word {
-            "*" => Bound::Any { v6: false },
-            "::*" => Bound::Any { v6: true },
-            "localhost" => Bound::One(IpAddr::from([127, 0, 0, 1])),
+            "*" => BindAddress::Any { v6: false },
+            "::*" => BindAddress::Any { v6: true },
+            "localhost" => BindAddress::One(IpAddr::from([127, 0, 0, 1])),
             _ => match word.parse().ok()? {
-                ip if IpAddr::is_unspecified(&ip) => Bound::Any { v6: ip.is_ipv6() },
-                ip => Bound::One(ip),
+                ip if IpAddr::is_unspecified(&ip) => BindAddress::Any { v6: ip.is_ipv6() },
+                ip => BindAddress::One(ip),
             },
         })
     }
 
-    fn holds(self, ip: IpAddr) -> bool {
+    fn matches(self, ip: IpAddr) -> bool {
         match self {
-            Bound::Any { v6 } => ip.is_ipv6() == v6,
-            Bound::One(one) => one == ip,
+            BindAddress::Any { v6 } => ip.is_ipv6() == v6,
+            BindAddress::One(one) => one == ip,
         }
     }
 }
@@ -44,7 +44,7 @@ impl Config {
         let bind = self.get("bind").unwrap_or_default();
         let mut words = bind.split_whitespace().peekable();
         words.peek().is_none()
-            || words.any(|word| Bound::parse(optional(word).0).is_some_and(|bound| bound.holds(ip)))
+            || words.any(|word| BindAddress::parse(optional(word).0).is_some_and(|bound| bound.matches(ip)))
     }
 
     /// Returns the `bind` addresses that the host with address `machine` does not have, each with a
@@ -53,8 +53,8 @@ impl Config {
         let bind = self.get("bind").unwrap_or_default();
         let foreign = bind.split_whitespace().filter_map(|word| {
             let (address, may_be_missing) = optional(word);
-            match Bound::parse(address)? {
-                Bound::One(ip) if ip != machine && !ip.is_loopback() => Some((ip, may_be_missing)),
+            match BindAddress::parse(address)? {
+                BindAddress::One(ip) if ip != machine && !ip.is_loopback() => Some((ip, may_be_missing)),
                 _ => None,
             }
         });
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_listens_where_it_is_told_to_1_2() {
+    fn bind_selects_listening_addresses_1_2() {
         let here: IpAddr = "192.168.0.1".parse().unwrap();
         assert!(Config::default().binds(here));
         for open in ["*", "* -::*", "0.0.0.0", "127.0.0.1 192.168.0.1", "-::1 192.168.0.1"] {

@@ -3,10 +3,10 @@
 mod boot;
 mod bus_driver;
 mod crash;
-pub(crate) mod farewell;
+pub(crate) mod shutdown_failover;
 mod listen;
 pub(crate) mod memory;
-mod quiet;
+mod idle_cron;
 pub mod server;
 
 use std::net::IpAddr;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use crate::bus::FormedCluster;
 use crate::config::Config;
-use crate::process::quiet::Quiet;
+use crate::process::idle_cron::IdleCron;
 use sim_store::id::NodeId;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::rng::{Purpose, Seed, Stream};
@@ -111,7 +111,7 @@ pub struct Process {
     /// The number of times `serverCron` has run (§0.1.4).
     pub cron_loops: u64,
     /// State for skipping idle cron runs.
-    quiet: Quiet,
+    quiet: IdleCron,
     /// The number of children forked so far, which determines their PIDs.
     pub forks: u32,
     /// True after SIGTERM. The next cron run shuts the process down (Appendix B.1).
@@ -137,7 +137,7 @@ impl Process {
             given_id: boot.id,
             cached_time: now,
             cron_loops: 0,
-            quiet: Quiet::default(),
+            quiet: IdleCron::default(),
             forks: 0,
             terminating: false,
             listens: false,

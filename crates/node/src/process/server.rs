@@ -5,7 +5,7 @@ use crate::clients::stats::ServerCounters;
 use crate::config::Config;
 use crate::persistence::storage::Storage;
 use crate::process::Boot;
-use crate::process::farewell::Farewell;
+use crate::process::shutdown_failover::FailoverShutdown;
 use sim_store::id::NodeId;
 use sim_store::rng::{Purpose, Stream};
 
@@ -22,7 +22,7 @@ pub struct Server {
     /// If false, expired keys are deleted only when accessed (`DEBUG SET-ACTIVE-EXPIRE`).
     pub active_expire: bool,
     /// The pending `SHUTDOWN FAILOVER`, if any.
-    pub(crate) farewell: Option<Farewell>,
+    pub(crate) failover_shutdown: Option<FailoverShutdown>,
     /// The random stream for commands with random results.
     pub draws: Stream,
 }
@@ -30,9 +30,9 @@ pub struct Server {
 impl Server {
     #[must_use]
     pub fn new(boot: &Boot) -> Server {
-        let mut draws = boot.seed.stream(Purpose::Command, boot.subject, boot.incarnation);
+        let mut rng = boot.seed.stream(Purpose::Command, boot.subject, boot.incarnation);
         // A run ID has the same format as a node ID.
-        let run_id = NodeId::random(&mut draws).to_string();
+        let run_id = NodeId::random(&mut rng).to_string();
         Server {
             stats: ServerCounters::default(),
             slowlog: Slowlog::default(),
@@ -40,8 +40,8 @@ impl Server {
             config_file: boot.config.clone(),
             run_id,
             active_expire: true,
-            farewell: None,
-            draws,
+            failover_shutdown: None,
+            draws: rng,
         }
     }
 }

@@ -16,7 +16,7 @@ impl Node {
         match input {
             Input::ReplUp(end) => self.upstream_up(ctx, end.id),
             Input::ReplLost(end, loss) => {
-                self.tell_of_loss(ctx, end.id, loss);
+                self.log_link_loss(ctx, end.id, loss);
                 self.upstream_lost(ctx, end, loss);
                 self.replica_gone(ctx, end.id);
             }
@@ -33,7 +33,7 @@ impl Node {
 
     /// Logs a lost link in the same way as any client disconnection, if Redis would treat the link
     /// as a client.
-    fn tell_of_loss(&self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
+    fn log_link_loss(&self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
         let replication = &self.replication;
         let is_client = match link.is_opener() {
             true => {
@@ -56,8 +56,8 @@ impl Node {
     /// Resumes processing a replication link that was blocked by a client pause.
     pub(crate) fn resume_replication_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         match self.replication.upstream.link() == Some(link) {
-            true => self.follow_on(ctx, link),
-            false => self.answer_caller(ctx, link),
+            true => self.resume_stream(ctx, link),
+            false => self.process_pending_replica(ctx, link),
         }
     }
 
@@ -92,7 +92,7 @@ impl Node {
 
     /// Disconnects blocked clients with an `UNBLOCKED` error, except those that are only waiting
     /// for a pause to end (§11.13).
-    pub(crate) fn dismiss_waiting_clients(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn disconnect_blocked_clients(&mut self, ctx: &mut Ctx<'_>) {
         for client in self.clients.waiting.clone() {
             let waits = |client: &Client| client.block.as_ref().is_some_and(|it| !it.is_pause());
             if !self.clients.get(client).is_some_and(waits) {
@@ -102,7 +102,7 @@ impl Node {
                          (master -> replica?)";
             self.clients.send(ctx, client, Reply::Error(error.to_owned()), true);
             ctx.out.effects.push(Effect::CloseClient(client));
-            self.clients.leave(client);
+            self.clients.remove(client);
         }
     }
 }

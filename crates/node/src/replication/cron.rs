@@ -20,7 +20,7 @@ impl Node {
         self.ping_replicas(ctx);
         self.keep_waiting_replicas_alive(ctx);
         self.drop_silent_replicas(ctx);
-        self.forget_idle_backlog(ctx);
+        self.free_idle_backlog(ctx);
         self.start_pending_save(ctx);
         self.count_good_replicas();
         self.replication.cron_loops += 1;
@@ -62,7 +62,7 @@ impl Node {
         {
             return;
         }
-        let waits_for_equal_offsets = self.bus.manual_failover.runs() && self.clients_paused();
+        let waits_for_equal_offsets = self.bus.manual_failover.in_progress() && self.clients_paused();
         if !waits_for_equal_offsets && self.replication.master.is_none() {
             self.feed(ctx, StreamCommand::Ping);
         }
@@ -76,7 +76,7 @@ impl Node {
             stage => stage == ReplicaStage::WaitSave,
         };
         for replica in self.replication.replicas.iter().filter(waits) {
-            replica.tell(ctx, ReplMessage::Newline);
+            replica.send(ctx, ReplMessage::Newline);
         }
     }
 
@@ -98,7 +98,7 @@ impl Node {
 
     /// Frees the backlog after `repl-backlog-ttl` without replicas. The replication ID changes too,
     /// because the offset stops advancing without a backlog.
-    fn forget_idle_backlog(&mut self, ctx: &mut Ctx<'_>) {
+    fn free_idle_backlog(&mut self, ctx: &mut Ctx<'_>) {
         let ttl = self.config.repl_backlog_ttl;
         let idle = self.unix_now() - self.replication.alone_since;
         let replication = &mut self.replication;

@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::clients::client::Registration;
-use crate::clients::command::propagate::Transacting;
+use crate::clients::command::propagate::MultiState;
 use crate::clients::command::{self, BAD_PASSWORD, DEFAULT_USER, LOADING, NOT_AUTHENTICATED};
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::Replication;
-use crate::replication::callers::Caller;
-use crate::replication::history::Refusal;
+use crate::replication::pending_replicas::PendingReplica;
+use crate::replication::history::FullResyncReason;
 use crate::wire::replication::{Position, ReplMessage, StreamCommand, Write};
 use sim_store::keys::dump::Dump;
 use sim_store::resp::Args;
@@ -51,7 +51,7 @@ pub struct Replica {
     /// The RDB transfer in progress, if any.
     pub(super) sending: Option<DataSetTransfer>,
     /// The Unix time of the sync request, in seconds.
-    pub(super) asked: i64,
+    pub(super) requested_at: i64,
 }
 
 /// An RDB file that is being sent to a replica.
@@ -98,7 +98,7 @@ impl ReplicaStage {
 
 impl Replica {
     /// Creates a replica that has just requested a sync.
-    pub(super) fn new(link: LinkId, caller: Caller, unix_now: i64) -> Replica {
+    pub(super) fn new(link: LinkId, caller: PendingReplica, unix_now: i64) -> Replica {
         Replica {
             link,
             ip: caller.ip,
@@ -111,13 +111,13 @@ impl Replica {
             ack_time: unix_now,
             held_back: Vec::new(),
             sending: None,
-            asked: unix_now,
+            requested_at: unix_now,
         }
     }
 
     /// Returns the announced address, or else the connection's IP.
     pub(super) fn address(&self) -> String {
-        self.announced.as_ref().map_or_else(|| self.ip.to_string(), |said| said.to_string())
+        self.announced.as_ref().map_or_else(|| self.ip.to_string(), |announced| announced.to_string())
     }
 }
 
@@ -179,14 +179,14 @@ impl Node {
     /// Disconnects one replica.
     pub(crate) fn drop_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         ctx.out.effects.push(Effect::ReplClose(link));
-        self.clients.leave(link);
+        self.clients.remove(link);
         self.replica_gone(ctx, link);
     }
 
     /// Executes a command from a connected or prospective replica.
     pub(super) fn answer_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: ReplMessage) {
-        let asks = matches!(message, ReplMessage::Ping | ReplMessage::Psync(_));
-        let loading = asks && self.is_loading();
+        let expects_reply = matches!(message, ReplMessage::Ping | ReplMessage::Psync(_));
+        let loading = expects_reply && self.is_loading();
         let refused =
             loading || matches!(message, ReplMessage::Psync(_)) && self.replication.lacks_master();
         if let Some(name) = message.command() {
@@ -194,20 +194,20 @@ impl Node {
             self.replication.note_command(link, name);
         }
         if loading {
-            return self.refuse_caller(ctx, link, LOADING);
+            return self.send_replica_error(ctx, link, LOADING);
         }
-        let is_known = self.clients.acl.is_open()
+        let is_authenticated = self.clients.acl.is_open()
             || self.replication.callers.get(&link).is_none_or(|caller| caller.has_logged_in);
-        let has_to_be =
+        let needs_auth =
             !matches!(message, ReplMessage::Login(..) | ReplMessage::Ack(_) | ReplMessage::Newline);
-        if has_to_be && !is_known {
-            return self.refuse_caller(ctx, link, NOT_AUTHENTICATED);
+        if needs_auth && !is_authenticated {
+            return self.send_replica_error(ctx, link, NOT_AUTHENTICATED);
         }
         let answer = match message {
             ReplMessage::Login(user, password) => {
                 let user = user.as_deref().map_or(DEFAULT_USER, str::as_bytes);
-                if !self.clients.acl.know(user, password.as_bytes()) {
-                    return self.refuse_caller(ctx, link, BAD_PASSWORD);
+                if !self.clients.acl.authenticate(user, password.as_bytes()) {
+                    return self.send_replica_error(ctx, link, BAD_PASSWORD);
                 }
                 if let Some(caller) = self.replication.callers.get_mut(&link) {
                     caller.has_logged_in = true;
@@ -221,30 +221,30 @@ impl Node {
                 }
                 ReplMessage::Fine("OK")
             }
-            ReplMessage::Address(said) => {
+            ReplMessage::Address(address) => {
                 if let Some(caller) = self.replication.callers.get_mut(&link) {
-                    caller.announced = Some(said);
+                    caller.announced = Some(address);
                 }
                 ReplMessage::Fine("OK")
             }
             ReplMessage::CapabilitiesFor(node) if node != self.bus.table.node(self.bus.myself) => {
-                return self.refuse_caller(ctx, link, ANOTHER_NODE);
+                return self.send_replica_error(ctx, link, ANOTHER_NODE);
             }
             ReplMessage::Capabilities | ReplMessage::CapabilitiesFor(_) => ReplMessage::Fine("OK"),
-            ReplMessage::Psync(known) => return self.sync_asked(ctx, link, known),
+            ReplMessage::Psync(known) => return self.handle_psync(ctx, link, known),
             ReplMessage::Ack(offset) => return self.replica_acknowledged(ctx, link, offset),
-            ReplMessage::Newline => return self.replica_heard(link, 0),
+            ReplMessage::Newline => return self.record_ack(link, 0),
             _ => return,
         };
         ctx.out.effects.push(Effect::ReplSend(link, answer));
     }
 
-    fn refuse_caller(&mut self, ctx: &mut Ctx<'_>, link: LinkId, error: &'static str) {
+    fn send_replica_error(&mut self, ctx: &mut Ctx<'_>, link: LinkId, error: &'static str) {
         self.server.stats.count_error(error);
         ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Refused(error)));
     }
 
-    fn replica_heard(&mut self, link: LinkId, offset: u64) {
+    fn record_ack(&mut self, link: LinkId, offset: u64) {
         let unix_now = self.unix_now();
         if let Some(replica) = self.replication.replica_mut(link) {
             replica.acknowledged = replica.acknowledged.max(offset);
@@ -253,14 +253,14 @@ impl Node {
     }
 
     fn replica_acknowledged(&mut self, ctx: &mut Ctx<'_>, link: LinkId, offset: u64) {
-        self.replica_heard(link, offset);
-        self.streamed_all(ctx, link);
+        self.record_ack(link, offset);
+        self.finish_diskless_sync(ctx, link);
     }
 
     /// Handles PSYNC by starting a partial or full resync (A.8).
-    fn sync_asked(&mut self, ctx: &mut Ctx<'_>, link: LinkId, known: Option<Position>) {
+    fn handle_psync(&mut self, ctx: &mut Ctx<'_>, link: LinkId, known: Option<Position>) {
         if self.replication.lacks_master() {
-            return self.refuse_caller(ctx, link, NO_MASTER_LINK);
+            return self.send_replica_error(ctx, link, NO_MASTER_LINK);
         }
         let Some(caller) = self.replication.callers.remove(&link) else { return };
         let replica = Replica::new(link, caller, self.unix_now());
@@ -268,19 +268,19 @@ impl Node {
         match self.replication.history.can_continue(known) {
             Ok(missing) => {
                 self.server.stats.sync_partial += 1;
-                self.continue_replica(ctx, replica, missing);
+                self.partial_resync(ctx, replica, missing);
             }
             Err(refusal) => {
                 self.server.stats.sync_refused += u64::from(known.is_some());
                 self.server.stats.sync_full += 1;
                 self.log_refusal(ctx, &replica, known, refusal);
-                self.restart_replica(ctx, replica);
+                self.full_resync(ctx, replica);
             }
         }
     }
 
     /// Performs a partial resync by sending the missing part of the backlog.
-    fn continue_replica(&mut self, ctx: &mut Ctx<'_>, mut replica: Replica, missing: u64) {
+    fn partial_resync(&mut self, ctx: &mut Ctx<'_>, mut replica: Replica, missing: u64) {
         let history = &self.replication.history;
         let (link, known) = (replica.link, history.offset - missing);
         let effects = &mut ctx.out.effects;
@@ -305,12 +305,12 @@ impl Node {
         ctx: &mut Ctx<'_>,
         replica: &Replica,
         known: Option<Position>,
-        refusal: Refusal,
+        refusal: FullResyncReason,
     ) {
         let history = &self.replication.history;
         let wanted = known.map_or(0, |known| known.offset + 1);
         match (refusal, known) {
-            (Refusal::Mismatch, Some(known)) => notice!(
+            (FullResyncReason::Mismatch, Some(known)) => notice!(
                 self,
                 ctx,
                 "Partial resynchronization not accepted: Replication ID mismatch (Replica \
@@ -319,13 +319,13 @@ impl Node {
                 history.id,
                 history.former_text()
             ),
-            (Refusal::BeyondFormer { limit }, _) => notice!(
+            (FullResyncReason::BeyondFormer { limit }, _) => notice!(
                 self,
                 ctx,
                 "Partial resynchronization not accepted: Requested offset for second ID was \
                  {wanted}, but I can reply up to {limit}"
             ),
-            (Refusal::NoBacklog { ahead }, _) => {
+            (FullResyncReason::NoBacklog { ahead }, _) => {
                 notice!(
                     self,
                     ctx,
@@ -341,7 +341,7 @@ impl Node {
                     );
                 }
             }
-            (Refusal::Asked | Refusal::Mismatch, _) => {
+            (FullResyncReason::Asked | FullResyncReason::Mismatch, _) => {
                 notice!(self, ctx, "Full resync requested by replica {replica}")
             }
         }
@@ -372,7 +372,7 @@ impl Node {
     }
 
     /// Propagates a command such as `PUBLISH` to the replicas but not to the append-only file.
-    pub(crate) fn tell_replicas(&mut self, ctx: &mut Ctx<'_>, args: impl Into<Arc<Args>>) {
+    pub(crate) fn propagate_to_replicas(&mut self, ctx: &mut Ctx<'_>, args: impl Into<Arc<Args>>) {
         if self.replication.has_stream() {
             self.announce_transaction(ctx);
             self.add_to_stream(ctx, StreamCommand::write(args));
@@ -380,8 +380,8 @@ impl Node {
     }
 
     fn announce_transaction(&mut self, ctx: &mut Ctx<'_>) {
-        if self.replication.transacting == Transacting::Begun {
-            self.replication.transacting = Transacting::Announced;
+        if self.replication.transacting == MultiState::Begun {
+            self.replication.transacting = MultiState::Announced;
             self.propagate(ctx, sim_store::resp::args(["MULTI"]));
         }
     }
@@ -389,7 +389,7 @@ impl Node {
     /// Returns true if writes have to be propagated to a replication stream, an append-only file or
     /// a slot migration.
     pub(crate) fn records_writes(&self) -> bool {
-        self.replication.has_stream() || self.config.appendonly || self.slot_migration.listens()
+        self.replication.has_stream() || self.config.appendonly || self.slot_migration.is_exporting()
     }
 
     fn add_to_stream(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
@@ -413,7 +413,7 @@ impl Node {
                 }
                 ReplicaStage::Online => {
                     let message = ReplMessage::Command(command.clone());
-                    replica.tell(ctx, message);
+                    replica.send(ctx, message);
                 }
             }
         }

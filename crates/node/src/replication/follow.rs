@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 
 use crate::Node;
-use crate::clients::command::{self, Spec, Traits};
+use crate::clients::command::{self, Spec, CommandFlags};
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::upstream::Upstream;
 use crate::wire::replication::{ReplMessage, StreamCommand};
@@ -48,8 +48,8 @@ impl ReceivedCommand {
         self.spec.is_some_and(|spec| spec.name == name)
     }
 
-    fn traits(&self) -> Traits {
-        self.spec.map_or(Traits(0), |spec| spec.traits)
+    fn traits(&self) -> CommandFlags {
+        self.spec.map_or(CommandFlags(0), |spec| spec.flags)
     }
 }
 
@@ -65,7 +65,7 @@ impl StreamBuffer {
     }
 
     /// Returns a command's traits. For `EXEC`, these include the traits of all queued commands.
-    fn traits(&self, arrived: &ReceivedCommand) -> Traits {
+    fn traits(&self, arrived: &ReceivedCommand) -> CommandFlags {
         let queued = if arrived.is("exec") { self.transaction.as_slice() } else { &[] };
         queued.iter().fold(arrived.traits(), |traits, queued| traits | queued.traits())
     }
@@ -89,7 +89,7 @@ impl Node {
     }
 
     /// Applies queued commands until one is blocked by a pause.
-    pub(super) fn follow_on(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    pub(super) fn resume_stream(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         while let Some(arrived) = self.replication.incoming.held_back.pop_front() {
             if !self.apply_or_hold_back(ctx, link, arrived) {
                 break;
@@ -109,31 +109,31 @@ impl Node {
             self.replication.master_client.last_command = spec.name;
         }
         let in_transaction = self.replication.incoming.queued().is_some();
-        if self.clients.held_back().is_some()
-            && self.holds_back(link, self.replication.incoming.traits(&arrived))
+        if self.clients.effective_pause().is_some()
+            && self.is_paused_for(link, self.replication.incoming.traits(&arrived))
         {
             if !in_transaction && !std::mem::replace(&mut arrived.counted, true) {
-                self.count_in(ctx, arrived.command.clone());
+                self.advance_offset(ctx, arrived.command.clone());
             }
             self.replication.incoming.held_back.push_front(arrived);
             self.clients.waiting.push(link);
             return false;
         }
         if !in_transaction && !arrived.is("multi") {
-            self.carry_out(ctx, link, arrived);
+            self.execute_replicated(ctx, link, arrived);
             return true;
         }
         let ends = arrived.is("exec");
         self.replication.incoming.transaction.push(arrived);
         if ends {
             for arrived in std::mem::take(&mut self.replication.incoming.transaction) {
-                self.carry_out(ctx, link, arrived);
+                self.execute_replicated(ctx, link, arrived);
             }
         }
         true
     }
 
-    fn carry_out(&mut self, ctx: &mut Ctx<'_>, link: LinkId, arrived: ReceivedCommand) {
+    fn execute_replicated(&mut self, ctx: &mut Ctx<'_>, link: LinkId, arrived: ReceivedCommand) {
         if let Some(spec) = arrived.spec {
             self.count_command(ctx, spec, false);
         }
@@ -145,7 +145,7 @@ impl Node {
             {
                 self.apply_from_master(ctx, link, spec, write);
             }
-            (StreamCommand::Write(write), None) => self.trim_as_told(ctx, write.args()),
+            (StreamCommand::Write(write), None) => self.apply_trimslots(ctx, write.args()),
             _ => {}
         }
         let frames = arrived.is("multi") || arrived.is("exec");
@@ -156,12 +156,12 @@ impl Node {
             self.server.storage.append_only_size.grow(write, ctx.now.millis());
         }
         if !arrived.counted {
-            self.count_in(ctx, arrived.command);
+            self.advance_offset(ctx, arrived.command);
         }
     }
 
     /// Advances the replication offset past a command and forwards it to sub-replicas.
-    fn count_in(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
+    fn advance_offset(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
         if let Upstream::Connected { known, .. } = &mut self.replication.upstream {
             known.offset += command.wire_bytes();
         }

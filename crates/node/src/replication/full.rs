@@ -8,11 +8,11 @@ use crate::effect::{Ctx, Effect};
 use crate::persistence::child::ChildTask;
 use crate::replication::downstream::{DataSetTransfer, Replica, ReplicaStage};
 use crate::wire::replication::{Position, ReplMessage};
-use sim_store::keys::dump::{self, Dump, NOTICEABLE};
+use sim_store::keys::dump::{self, Dump, MIN_SCHEDULED_DURATION};
 
 impl Node {
     /// Starts a full resync, sharing the running background save if possible (A.9).
-    pub(super) fn restart_replica(&mut self, ctx: &mut Ctx<'_>, replica: Replica) {
+    pub(super) fn full_resync(&mut self, ctx: &mut Ctx<'_>, replica: Replica) {
         self.replication.replicas.push(replica);
         self.begin_backlog(ctx);
         self.offer_rdb_channel(ctx);
@@ -46,7 +46,7 @@ impl Node {
         {
             return;
         }
-        replica.tell(ctx, ReplMessage::Fine("RDBCHANNELSYNC"));
+        replica.send(ctx, ReplMessage::Fine("RDBCHANNELSYNC"));
         for text in [
             format!(
                 "Replica {replica} is capable of rdb channel synchronization, and partial sync isn't \
@@ -66,7 +66,7 @@ impl Node {
             return;
         }
         replication.history.restart(&mut replication.draws);
-        replication.history.remember(self.config.repl_backlog_size);
+        replication.history.ensure_backlog(self.config.repl_backlog_size);
         let history = &self.replication.history;
         notice!(
             self,
@@ -110,8 +110,8 @@ impl Node {
     /// `repl-diskless-sync-delay` for more replicas.
     pub(crate) fn start_pending_save(&mut self, ctx: &mut Ctx<'_>) {
         let waits = |replica: &&Replica| replica.stage == ReplicaStage::WaitSave;
-        let asked = self.replication.replicas.iter().filter(waits).map(|replica| replica.asked);
-        let (Some(first), None) = (asked.min(), &self.server.storage.child) else { return };
+        let request_times = self.replication.replicas.iter().filter(waits).map(|replica| replica.requested_at);
+        let (Some(first), None) = (request_times.min(), &self.server.storage.child) else { return };
         let delay = self.config.repl_diskless_sync_delay;
         if !self.config.repl_diskless_sync || self.unix_now() - first >= delay {
             self.save_for_replicas(ctx);
@@ -163,7 +163,7 @@ impl Node {
         let replica = &mut self.replication.replicas[at];
         replica.stage = ReplicaStage::Saving(position);
         self.replication.history.select_pending = true;
-        replica.tell(ctx, ReplMessage::FullResync(position));
+        replica.send(ctx, ReplMessage::FullResync(position));
     }
 
     /// Disconnects the replicas that were waiting for a killed child, so that they retry.
@@ -181,7 +181,7 @@ impl Node {
         for at in 0..self.replication.replicas.len() {
             let replica = &mut self.replication.replicas[at];
             if matches!(replica.stage, ReplicaStage::Saving(_)) {
-                replica.tell(ctx, ReplMessage::DumpSize(dump.bytes()));
+                replica.send(ctx, ReplMessage::DumpSize(dump.bytes()));
                 replica.sending = Some(DataSetTransfer { dump: Arc::clone(dump), part: 0 });
                 self.send_part(ctx, at);
             }
@@ -193,7 +193,7 @@ impl Node {
         let replica = &mut self.replication.replicas[at];
         let Some(DataSetTransfer { dump, part }) = &replica.sending else { return };
         let takes = dump::handling_time(dump.part(*part).bytes);
-        if takes < NOTICEABLE {
+        if takes < MIN_SCHEDULED_DURATION {
             return self.part_sent(ctx, at);
         }
         let number = self.replication.next_transfer();
@@ -209,14 +209,14 @@ impl Node {
         {
             self.part_sent(ctx, at);
         } else {
-            self.stream_on(ctx, number);
+            self.stream_next_part(ctx, number);
         }
     }
 
     fn part_sent(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         let replica = &mut self.replication.replicas[at];
         let Some(DataSetTransfer { dump, part }) = replica.sending.take() else { return };
-        replica.tell(ctx, ReplMessage::DumpPart(Arc::clone(&dump), part));
+        replica.send(ctx, ReplMessage::DumpPart(Arc::clone(&dump), part));
         if dump.is_last(part) {
             self.put_online(ctx, at);
         } else {
@@ -230,7 +230,7 @@ impl Node {
         let unix_now = self.unix_now();
         let replica = &mut self.replication.replicas[at];
         for command in std::mem::take(&mut replica.held_back) {
-            replica.tell(ctx, ReplMessage::Command(command));
+            replica.send(ctx, ReplMessage::Command(command));
         }
         replica.stage = ReplicaStage::Online;
         replica.ack_time = unix_now;

@@ -19,7 +19,7 @@ const OMITS_HANDSHAKE_WARNING: Since = Since::valkey(9, 0);
 
 /// Returns true if the reply to PING lets the handshake continue. A `NOAUTH` error does, because
 /// AUTH comes next.
-fn is_from_a_master(answer: &ReplMessage) -> bool {
+fn is_valid_ping_reply(answer: &ReplMessage) -> bool {
     match answer {
         ReplMessage::Fine(_) => true,
         ReplMessage::Refused(error) => *error == NOT_AUTHENTICATED,
@@ -157,9 +157,9 @@ impl Node {
             (_, message) => message,
         };
         let next = match (awaits, message) {
-            (HandshakeStep::Ping, answer) if is_from_a_master(&answer) => {
+            (HandshakeStep::Ping, answer) if is_valid_ping_reply(&answer) => {
                 notice!(self, ctx, "Master replied to PING, replication can continue...");
-                match self.introduce_myself(ctx, link) {
+                match self.send_replconf(ctx, link) {
                     true => HandshakeStep::Login,
                     false => HandshakeStep::ListeningPort,
                 }
@@ -178,7 +178,7 @@ impl Node {
                 HandshakeStep::Capabilities
             }
             (HandshakeStep::Capabilities, ReplMessage::Fine(_)) => {
-                self.ask_for_sync(ctx, link);
+                self.send_psync(ctx, link);
                 HandshakeStep::Psync
             }
             (HandshakeStep::Psync, ReplMessage::Fine(_))
@@ -202,7 +202,7 @@ impl Node {
     }
 
     /// Sends the AUTH and REPLCONF commands. Returns true if AUTH was among them.
-    fn introduce_myself(&self, ctx: &mut Ctx<'_>, link: LinkId) -> bool {
+    fn send_replconf(&self, ctx: &mut Ctx<'_>, link: LinkId) -> bool {
         let (port, address) = self.config.announced_as_replica();
         let mut send = |message| ctx.out.effects.push(Effect::ReplSend(link, message));
         let secret = |name| {
@@ -228,7 +228,7 @@ impl Node {
         has_password
     }
 
-    fn ask_for_sync(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    fn send_psync(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         self.log_request(ctx);
         let known = self.replication.cached_master;
         ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Psync(known)));
@@ -313,7 +313,7 @@ impl Node {
         self.replication.has_synced = true;
         self.replication.has_old_offset = false;
         self.replication.down_since = 0;
-        self.replication.history.remember(size);
+        self.replication.history.ensure_backlog(size);
         notice!(self, ctx, "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.");
     }
 }

@@ -27,7 +27,7 @@ pub struct History {
 
 /// The reason why a replica needs a full resync (A.8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refusal {
+pub enum FullResyncReason {
     /// The replica requested a full resync.
     Asked,
     /// The replica's replication ID matches neither the current nor the secondary ID.
@@ -47,9 +47,9 @@ pub enum Refusal {
 impl History {
     /// Creates an empty history with a random ID and no backlog.
     #[must_use]
-    pub fn new(draws: &mut Stream) -> History {
+    pub fn new(rng: &mut Stream) -> History {
         History {
-            id: ReplicationId::random(draws),
+            id: ReplicationId::random(rng),
             former: None,
             offset: 0,
             backlog: None,
@@ -58,8 +58,8 @@ impl History {
     }
 
     /// Switches to a new replication ID and clears the secondary one.
-    pub fn restart(&mut self, draws: &mut Stream) {
-        self.id = ReplicationId::random(draws);
+    pub fn restart(&mut self, rng: &mut Stream) {
+        self.id = ReplicationId::random(rng);
         self.former = None;
     }
 
@@ -94,7 +94,7 @@ impl History {
     }
 
     /// Creates the backlog if there is none.
-    pub fn remember(&mut self, size: u64) {
+    pub fn ensure_backlog(&mut self, size: u64) {
         self.backlog.get_or_insert_with(|| Backlog::new(size));
     }
 
@@ -121,21 +121,21 @@ impl History {
     ///
     /// # Errors
     /// Returns the reason why a full resync is needed.
-    pub fn can_continue(&self, known: Option<Position>) -> Result<u64, Refusal> {
-        let Some(known) = known else { return Err(Refusal::Asked) };
+    pub fn can_continue(&self, known: Option<Position>) -> Result<u64, FullResyncReason> {
+        let Some(known) = known else { return Err(FullResyncReason::Asked) };
         let wanted = known.offset + 1;
         if known.id != self.id {
             match self.former {
                 Some((id, limit)) if id == known.id && wanted > limit => {
-                    return Err(Refusal::BeyondFormer { limit });
+                    return Err(FullResyncReason::BeyondFormer { limit });
                 }
                 Some((id, _)) if id == known.id => {}
-                _ => return Err(Refusal::Mismatch),
+                _ => return Err(FullResyncReason::Mismatch),
             }
         }
         let remembered = self.backlog.is_some();
         if !remembered || wanted < self.first_byte() || wanted > self.offset + 1 {
-            return Err(Refusal::NoBacklog { ahead: known.offset > self.offset });
+            return Err(FullResyncReason::NoBacklog { ahead: known.offset > self.offset });
         }
         Ok(self.offset - known.offset)
     }
@@ -152,14 +152,14 @@ mod tests {
     use super::*;
     use sim_store::rng::{Purpose, Seed};
 
-    fn draws() -> Stream {
+    fn rng() -> Stream {
         Seed(1).stream(Purpose::Replication, 0, 0)
     }
 
     /// Returns a history of ten PINGs whose backlog holds the last three.
     fn history() -> History {
-        let mut history = History::new(&mut draws());
-        history.remember(3 * 14);
+        let mut history = History::new(&mut rng());
+        history.ensure_backlog(3 * 14);
         for _ in 0..10 {
             history.feed(&StreamCommand::Ping);
         }
@@ -167,36 +167,36 @@ mod tests {
     }
 
     #[test]
-    fn without_a_backlog_the_offset_stands_still_15_27() {
-        let mut history = History::new(&mut draws());
+    fn offset_does_not_advance_without_backlog_15_27() {
+        let mut history = History::new(&mut rng());
         history.feed(&StreamCommand::Ping);
         assert_eq!(history.offset, 0);
-        history.remember(1 << 20);
+        history.ensure_backlog(1 << 20);
         history.feed(&StreamCommand::Ping);
         assert_eq!(history.offset, 14);
     }
 
     #[test]
-    fn what_is_remembered_can_be_continued_a8() {
+    fn offsets_in_backlog_allow_partial_resync_a8() {
         let history = history();
         let known = |offset| Some(Position { id: history.id, offset });
         assert_eq!(history.first_byte(), 99);
         assert_eq!(history.can_continue(known(140)), Ok(0));
         assert_eq!(history.can_continue(known(98)), Ok(42));
         assert_eq!(history.after(98).count(), 3);
-        assert_eq!(history.can_continue(known(84)), Err(Refusal::NoBacklog { ahead: false }));
-        assert_eq!(history.can_continue(None), Err(Refusal::Asked));
+        assert_eq!(history.can_continue(known(84)), Err(FullResyncReason::NoBacklog { ahead: false }));
+        assert_eq!(history.can_continue(None), Err(FullResyncReason::Asked));
     }
 
     #[test]
-    fn somebody_who_is_ahead_must_start_anew_a8() {
+    fn replica_ahead_of_master_needs_full_resync_a8() {
         let history = history();
         let known = Some(Position { id: history.id, offset: 154 });
-        assert_eq!(history.can_continue(known), Err(Refusal::NoBacklog { ahead: true }));
+        assert_eq!(history.can_continue(known), Err(FullResyncReason::NoBacklog { ahead: true }));
     }
 
     #[test]
-    fn the_former_name_is_good_up_to_the_failover_15_26() {
+    fn secondary_id_is_valid_up_to_failover_15_26() {
         let mut history = history();
         let old = history.id;
         history.rename(ReplicationId::random(&mut Seed(2).stream(Purpose::Replication, 0, 0)));
@@ -204,10 +204,10 @@ mod tests {
         assert_eq!(history.can_continue(known(140)), Ok(0));
         assert_eq!(
             history.can_continue(known(154)),
-            Err(Refusal::BeyondFormer { limit: 141 }),
+            Err(FullResyncReason::BeyondFormer { limit: 141 }),
             "the old master is one PING past the failover"
         );
         history.rename(ReplicationId::random(&mut Seed(3).stream(Purpose::Replication, 0, 0)));
-        assert_eq!(history.can_continue(known(140)), Err(Refusal::Mismatch));
+        assert_eq!(history.can_continue(known(140)), Err(FullResyncReason::Mismatch));
     }
 }

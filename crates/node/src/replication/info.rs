@@ -65,7 +65,7 @@ impl Node {
         }
         line("slave_priority", &self.config.replica_priority);
         line("slave_read_only", &u8::from(self.config.replica_read_only));
-        let announced = self.config.get("replica-announced").is_some_and(|said| said == "yes");
+        let announced = self.config.get("replica-announced").is_some_and(|value| value == "yes");
         line("replica_announced", &u8::from(announced));
     }
 

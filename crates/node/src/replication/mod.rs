@@ -16,7 +16,7 @@
 
 mod apply;
 pub mod backlog;
-pub mod callers;
+pub mod pending_replicas;
 pub mod cron;
 pub mod downstream;
 mod follow;
@@ -24,7 +24,7 @@ mod full;
 mod handshake;
 pub mod history;
 pub mod info;
-mod listed;
+mod client_list;
 mod settled;
 mod snapshot;
 mod stream;
@@ -38,9 +38,9 @@ use std::collections::BTreeMap;
 
 use crate::bus::ReplicationStatus;
 use crate::clients::client::Registration;
-use crate::clients::command::propagate::Transacting;
+use crate::clients::command::propagate::MultiState;
 use crate::effect::LinkId;
-use crate::replication::callers::Caller;
+use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::downstream::Replica;
 use crate::replication::follow::StreamBuffer;
 use crate::replication::history::History;
@@ -70,7 +70,7 @@ pub struct Replication {
     /// The replication IDs, offset and backlog.
     pub history: History,
     /// Connections from prospective replicas that have not sent PSYNC yet.
-    pub callers: BTreeMap<LinkId, Caller>,
+    pub callers: BTreeMap<LinkId, PendingReplica>,
     /// The connected replicas, in the order in which they requested a sync.
     pub replicas: Vec<Replica>,
     /// A counter for numbering [`Effect::Transfer`](crate::effect::Effect::Transfer)s.
@@ -87,7 +87,7 @@ pub struct Replication {
     /// The number of replicas that count towards `min-replicas-to-write`.
     pub good_replicas: u32,
     /// Whether the writes being propagated are part of a transaction.
-    pub(crate) transacting: Transacting,
+    pub(crate) transacting: MultiState,
     /// Commands received from the master that have not been executed yet.
     incoming: StreamBuffer,
     /// True if `REPLCONF GETACK` should be sent in `beforeSleep`.
@@ -99,7 +99,7 @@ pub struct Replication {
 impl Replication {
     /// Creates the state of a master without replicas.
     #[must_use]
-    pub fn new(mut draws: Stream) -> Replication {
+    pub fn new(mut rng: Stream) -> Replication {
         Replication {
             master: None,
             upstream: Upstream::Idle,
@@ -107,7 +107,7 @@ impl Replication {
             has_synced: false,
             has_old_offset: false,
             cached_master: None,
-            history: History::new(&mut draws),
+            history: History::new(&mut rng),
             callers: BTreeMap::new(),
             replicas: Vec::new(),
             transfers: 0,
@@ -116,10 +116,10 @@ impl Replication {
             alone_since: 0,
             cron_loops: 0,
             good_replicas: 0,
-            transacting: Transacting::No,
+            transacting: MultiState::No,
             incoming: StreamBuffer::default(),
             acks_wanted: false,
-            draws,
+            draws: rng,
         }
     }
 

@@ -7,20 +7,20 @@ use crate::Node;
 use crate::clients::client::Registration;
 use crate::config::Config;
 use crate::effect::{Ctx, LinkEnd, LinkId};
-use crate::replication::callers::Caller;
+use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::downstream::{Replica, ReplicaStage};
 use crate::wire::replication::StreamCommand;
 use sim_store::keys::dump::Dump;
 use sim_store::rules::Rule;
 
 impl Node {
-    /// Adds an already synced replica with the configuration `its` on the given link. Returns the
+    /// Adds an already synced replica with the configuration `replica_config` on the given link. Returns the
     /// RDB that it would have received, or `None` if this node is still loading.
     pub fn settle_replica(
         &mut self,
         ctx: &mut Ctx<'_>,
         end: &LinkEnd,
-        its: &Config,
+        replica_config: &Config,
     ) -> Option<Arc<Dump>> {
         if self.is_loading() {
             return None;
@@ -28,8 +28,8 @@ impl Node {
         let unix_now = self.unix_now();
         let registration =
             Registration { last_command: "replconf", ..self.clients.register(unix_now) };
-        let mut caller = Caller::new(end.remote_ip, registration);
-        (caller.port, caller.announced) = its.announced_as_replica();
+        let mut caller = PendingReplica::new(end.remote_ip, registration);
+        (caller.port, caller.announced) = replica_config.announced_as_replica();
         let replica = Replica::new(end.id, caller, unix_now);
         self.replication.replicas.push(replica);
         self.begin_backlog(ctx);

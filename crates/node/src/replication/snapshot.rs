@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId};
-use crate::replication::callers::Caller;
+use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::downstream::{NO_MASTER_LINK, Replica};
 use crate::wire::replication::ReplMessage;
 use sim_store::resp::Reply;
@@ -15,7 +15,7 @@ impl Node {
     ///
     /// # Errors
     /// Returns an error if this node is a replica that is not connected to its master.
-    pub(crate) fn snapshot_asked(
+    pub(crate) fn handle_client_sync(
         &mut self,
         ctx: &mut Ctx<'_>,
         client: LinkId,
@@ -27,11 +27,11 @@ impl Node {
             return Err(NO_MASTER_LINK);
         }
         let registration = self.clients.get(client).map(|it| it.registration).unwrap_or_default();
-        let caller = Caller::new(IpAddr::V4(Ipv4Addr::LOCALHOST), registration);
+        let caller = PendingReplica::new(IpAddr::V4(Ipv4Addr::LOCALHOST), registration);
         let asking = Replica { is_client: true, ..Replica::new(client, caller, self.unix_now()) };
         notice!(self, ctx, "Replica {asking} asks for synchronization");
         self.server.stats.sync_full += 1;
-        self.restart_replica(ctx, asking);
+        self.full_resync(ctx, asking);
         Ok(())
     }
 
@@ -46,7 +46,7 @@ impl Node {
 
 impl Replica {
     /// Sends a message to the replica. A `SYNC` client receives only the complete RDB.
-    pub(super) fn tell(&self, ctx: &mut Ctx<'_>, message: ReplMessage) {
+    pub(super) fn send(&self, ctx: &mut Ctx<'_>, message: ReplMessage) {
         let effects = &mut ctx.out.effects;
         match message {
             message if !self.is_client => effects.push(Effect::ReplSend(self.link, message)),

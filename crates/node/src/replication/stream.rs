@@ -12,7 +12,7 @@ use crate::persistence::child::ChildTask;
 use crate::persistence::loading::key_delay;
 use crate::replication::downstream::{Replica, ReplicaStage};
 use crate::wire::replication::ReplMessage;
-use sim_store::keys::dump::{self, Dump, Mark};
+use sim_store::keys::dump::{self, Dump, DumpOffset};
 use sim_store::time::Span;
 
 /// The progress of a diskless sync.
@@ -28,17 +28,17 @@ impl Node {
     /// Starts a diskless transfer once the child's startup time `starts_in` has passed.
     pub(crate) fn begin_stream(&mut self, ctx: &mut Ctx<'_>, starts_in: Span) {
         let Some(dump) = self.streamed() else { return };
-        let takes = starts_in + self.writing_takes(dump.first_block());
+        let takes = starts_in + self.write_duration(dump.first_block());
         self.write_next(ctx, None, takes);
     }
 
     /// Returns the RDB that a running child is streaming to replicas.
     fn streamed(&self) -> Option<Arc<Dump>> {
         let child = self.server.storage.child.as_ref();
-        child.filter(|child| child.task == ChildTask::Stream && child.runs())?.dump.clone()
+        child.filter(|child| child.task == ChildTask::Stream && child.is_running())?.dump.clone()
     }
 
-    fn writing_takes(&self, what: Mark) -> Span {
+    fn write_duration(&self, what: DumpOffset) -> Span {
         let delay = key_delay(what.keys, self.config.rdb_key_save_delay);
         delay + dump::handling_time(what.bytes)
     }
@@ -50,9 +50,9 @@ impl Node {
     }
 
     /// Forwards the part that the child has just written, and starts the next one.
-    pub(super) fn stream_on(&mut self, ctx: &mut Ctx<'_>, number: u32) {
+    pub(super) fn stream_next_part(&mut self, ctx: &mut Ctx<'_>, number: u32) {
         let part = match self.replication.streaming {
-            Some(Streaming { number: mine, part }) if mine == number => part,
+            Some(Streaming { number: current, part }) if current == number => part,
             _ => return,
         };
         let Some(dump) = self.streamed() else { return };
@@ -73,9 +73,9 @@ impl Node {
             let mut what = dump.part(next);
             if part.is_none() {
                 let written = dump.first_block();
-                what = Mark { bytes: what.bytes - written.bytes, keys: what.keys - written.keys };
+                what = DumpOffset { bytes: what.bytes - written.bytes, keys: what.keys - written.keys };
             }
-            return self.write_next(ctx, Some(next), self.writing_takes(what));
+            return self.write_next(ctx, Some(next), self.write_duration(what));
         }
         self.replication.streaming = None;
         self.release_stream(ctx);
@@ -118,7 +118,7 @@ impl Node {
 
     /// Puts a replica online at its first ACK after a diskless sync. The child may have exited
     /// without being reaped yet.
-    pub(super) fn streamed_all(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    pub(super) fn finish_diskless_sync(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let has_channel = self.config.version.release().has_rdb_channel();
         let stage = self.replication.replica(link).map(|replica| replica.stage);
         if matches!(stage, Some(ReplicaStage::Saving(_))) && !has_channel {

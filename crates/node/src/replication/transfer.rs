@@ -40,11 +40,11 @@ impl Node {
             ReplMessage::DumpSize(bytes) => {
                 *size = Some(bytes);
                 let text = format!("receiving {bytes} bytes from master");
-                self.tell_of_transfer(ctx, &text);
+                self.log_transfer(ctx, &text);
             }
             ReplMessage::DumpBegins(dump) => {
                 *size = Some(0);
-                self.tell_of_transfer(ctx, "receiving streamed RDB from master with EOF");
+                self.log_transfer(ctx, "receiving streamed RDB from master with EOF");
                 if self.loads_from_connection() {
                     self.load_from_master(ctx, (link, goal), dump, Some(0));
                 }
@@ -61,7 +61,7 @@ impl Node {
         }
     }
 
-    fn tell_of_transfer(&self, ctx: &mut Ctx<'_>, what: &str) {
+    fn log_transfer(&self, ctx: &mut Ctx<'_>, what: &str) {
         let to = if self.loads_from_connection() { "to parser" } else { "to disk" };
         let mut writer = "";
         if self.has_writing_thread() {
@@ -78,7 +78,7 @@ impl Node {
 
     /// Logs that the RDB is about to be loaded, and discards the state that depends on the old
     /// dataset.
-    fn tell_of_change(&mut self, ctx: &mut Ctx<'_>) {
+    fn prepare_for_load(&mut self, ctx: &mut Ctx<'_>) {
         let release = self.config.version.release();
         if self.has_writing_thread() {
             for text in [
@@ -116,16 +116,16 @@ impl Node {
     fn load_from_master(
         &mut self,
         ctx: &mut Ctx<'_>,
-        place: (LinkId, Position),
+        target: (LinkId, Position),
         dump: Arc<Dump>,
         arrived: Option<usize>,
     ) {
-        self.tell_of_change(ctx);
+        self.prepare_for_load(ctx);
         if arrived.is_none() {
             self.kill_save_before_load(ctx);
             self.server.storage.file = Some(Arc::clone(&dump));
         }
-        self.load_for_master(ctx, place, dump, arrived);
+        self.load_for_master(ctx, target, dump, arrived);
     }
 
     /// Marks the link as connected and starts applying the stream from position `known`.
@@ -140,7 +140,7 @@ impl Node {
         replication.has_old_offset = false;
         replication.down_since = 0;
         replication.history.adopt(known);
-        replication.history.remember(size);
+        replication.history.ensure_backlog(size);
     }
 
     /// Completes a full resync once the RDB has been loaded.

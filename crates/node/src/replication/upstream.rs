@@ -154,7 +154,7 @@ impl Node {
             self.close_upstream(ctx);
             self.cache_master(ctx, keeps_history);
         }
-        self.dismiss_waiting_clients(ctx);
+        self.disconnect_blocked_clients(ctx);
         self.replication.master = Some(master);
         self.drop_replicas(ctx);
         // Abort any handshake or transfer in progress.
@@ -279,10 +279,10 @@ impl Node {
 
     /// Starts the handshake once the connection to the master is established (A.7).
     pub(crate) fn upstream_up(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
-        let Upstream::Connecting { link: mine, last_io } = self.replication.upstream else {
+        let Upstream::Connecting { link: current, last_io } = self.replication.upstream else {
             return;
         };
-        if link != mine {
+        if link != current {
             return;
         }
         notice!(self, ctx, "Non blocking connect for SYNC fired the event.");

@@ -13,7 +13,7 @@ use sim_store::time::Millis;
 
 impl Node {
     /// Handles a message from the destination.
-    pub(super) fn destination_says(
+    pub(super) fn handle_destination_message(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
@@ -31,13 +31,13 @@ impl Node {
                 .begin_export(ctx, link, id, &slots, to)
                 .map(|()| "RDBCHANNELSYNCSLOTS")
                 .map_err(|why| format!("ERR {why}")),
-            SlotMessage::Channel(id) => match self.keys_asked(ctx, link, id) {
+            SlotMessage::Channel(id) => match self.accept_rdb_channel(ctx, link, id) {
                 Ok(()) => return,
                 Err(why) => Err(format!("ERR {why}")),
             },
             _ => return,
         };
-        self.tell_slots(
+        self.send_slot_message(
             ctx,
             link,
             match answer {
@@ -76,7 +76,7 @@ impl Node {
                 return Err("Another ASM task is already in progress".to_owned());
             }
             Some(old) if (old.id, &old.slots, old.destination) == (id, slots, to) => {
-                old.clone().again()
+                old.clone().retry()
             }
             Some(_) => {
                 self.cancel_migration(ctx, "new migration requested");
@@ -89,7 +89,7 @@ impl Node {
             started,
             state: TaskState::WaitRdbchannel,
             main: Some(link),
-            heard: now.0 / 1_000,
+            last_received: now.0 / 1_000,
             ..task
         };
         self.begin_task(ctx, task);
@@ -103,12 +103,12 @@ impl Node {
             to.port
         );
         notice!(self, ctx, "{text}");
-        self.tell_replicas_of_task(ctx);
+        self.propagate_task_state(ctx);
         Ok(())
     }
 
     /// Accepts the RDB channel and starts sending the snapshot on it.
-    fn keys_asked(
+    fn accept_rdb_channel(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
@@ -142,7 +142,7 @@ impl Node {
         let slots = task.slots.clone();
         const TARGET: &str = "slot migration destination socket";
         notice!(self, ctx, "Starting BGSAVE for SYNC with target: {TARGET} (rdb-channel)");
-        self.tell_slots(ctx, link, SlotMessage::Fine("SLOTSSNAPSHOT"));
+        self.send_slot_message(ctx, link, SlotMessage::Fine("SLOTSSNAPSHOT"));
         let pid = self.send_keys(ctx, link, &slots);
         notice!(self, ctx, "Background RDB transfer started by pid {pid} to {TARGET}");
     }
@@ -160,7 +160,7 @@ impl Node {
         {
             task.enter(ctx, TaskState::SendStream);
             task.channel_state = TaskState::Completed;
-            task.heard = now;
+            task.last_received = now;
             notice!(self, ctx, "Streamed slots snapshot transfer succeeded");
         }
     }
@@ -174,33 +174,33 @@ impl Node {
             && matches!(task.state, TaskState::SendBulkAndStream | TaskState::SendStream);
         let Some(link) = task.main.filter(|_| is_sent && task.slots.contains(slot)) else { return };
         task.sent += write.wire_bytes();
-        self.tell_slots(ctx, link, SlotMessage::Write(write.clone()));
+        self.send_slot_message(ctx, link, SlotMessage::Write(write.clone()));
     }
 
     /// Records the destination's applied offset, and pauses writes for the handoff once the lag is
     /// small enough.
     pub(super) fn destination_applied(&mut self, ctx: &mut Ctx<'_>, link: LinkId, offset: u64) {
         let now = self.unix_now();
-        let most = self.config.slot_handoff_max_lag();
+        let max_lag = self.config.slot_handoff_max_lag();
         let Some(task) = self.slot_migration.task.as_mut().filter(|task| task.main == Some(link))
         else {
             return;
         };
-        task.heard = now;
+        task.last_received = now;
         task.applied = task.applied.max(offset);
         let lag = task.sent - task.applied.min(task.sent);
         let streams = matches!(task.state, TaskState::SendBulkAndStream | TaskState::SendStream);
-        if !streams || lag > most {
+        if !streams || lag > max_lag {
             return;
         }
         task.enter(ctx, TaskState::Handoff);
         task.paused = Some(self.process.cached_time);
         let (id, slots) = (task.id, ranges(&task.slots));
-        self.clients.hands_over = true;
+        self.clients.paused_for_migration = true;
         notice!(
             self,
             ctx,
-            "The applied offset lag {lag} is less than the threshold {most}, pausing writes for slot \
+            "The applied offset lag {lag} is less than the threshold {max_lag}, pausing writes for slot \
              handoff"
         );
         notice!(self, ctx, "Migrate task {id} preparing to handoff for slots: {slots}");
@@ -246,7 +246,7 @@ impl Node {
         let Some(task) = &self.slot_migration.task else { return };
         let waits = task.paused.map_or(Millis(0), |paused| now - paused);
         match task.state {
-            TaskState::SendStream if unix_now - task.heard > self.config.repl_timeout => {
+            TaskState::SendStream if unix_now - task.last_received > self.config.repl_timeout => {
                 self.fail_migration(ctx, "Main channel - Connection timeout");
             }
             TaskState::Handoff | TaskState::StreamEof if waits >= limit => {

@@ -9,7 +9,7 @@ use sim_store::id::NodeIx;
 use sim_store::slot::{Slot, SlotSet};
 
 /// The number of finished tasks to keep for `CLUSTER MIGRATION STATUS`.
-const REMEMBERED: usize = 32;
+const MAX_FINISHED_TASKS: usize = 32;
 
 impl Node {
     /// Fails the current task with the given reason. The destination will retry it.
@@ -38,13 +38,13 @@ impl Node {
         }
         if side == TaskSide::Source {
             self.stop_sending_keys();
-            self.clients.hands_over = false;
+            self.clients.paused_for_migration = false;
         }
         if !self.bus.is_master() {
             return;
         }
         notice!(self, ctx, "{title} task {id} failed for slots: {slots}");
-        self.tell_replicas_of_task(ctx);
+        self.propagate_task_state(ctx);
         if side == TaskSide::Destination {
             self.slot_migration.trims.push(moved);
         }
@@ -59,7 +59,7 @@ impl Node {
         if let Some(task) = &mut self.slot_migration.task {
             task.enter(ctx, TaskState::Canceled);
         }
-        self.file_task();
+        self.archive_task();
     }
 
     /// Handles `CLUSTER MIGRATION CANCEL [ID id | ALL]` and returns the number of tasks cancelled.
@@ -77,7 +77,7 @@ impl Node {
     }
 
     /// Returns the error for `CLUSTER SETSLOT` if the slot is being migrated or trimmed.
-    pub(crate) fn migration_obstacle(&self, slot: Slot) -> Option<String> {
+    pub(crate) fn setslot_conflict(&self, slot: Slot) -> Option<String> {
         if self.slot_migration.task.as_ref().is_some_and(|task| task.slots.contains(slot)) {
             return Some(format!(
                 "Slot {slot} is currently in an active atomic slot migration. CLUSTER SETSLOT cannot be \
@@ -124,10 +124,10 @@ impl Node {
     }
 
     /// Moves the current task to the list of finished tasks.
-    pub(super) fn file_task(&mut self) {
+    pub(super) fn archive_task(&mut self) {
         let Some(mut task) = self.slot_migration.task.take() else { return };
         task.ended = Some(self.process.cached_time);
-        self.slot_migration.over.insert(0, *task);
-        self.slot_migration.over.truncate(REMEMBERED);
+        self.slot_migration.finished.insert(0, *task);
+        self.slot_migration.finished.truncate(MAX_FINISHED_TASKS);
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
-use crate::slot_migration::reach;
+use crate::slot_migration::report_milestone;
 use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, ranges};
 use crate::table::PeerIx;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
@@ -53,7 +53,7 @@ impl Node {
             ranges(&task.slots)
         );
         notice!(self, ctx, "{text}");
-        reach(ctx, task.state.name());
+        report_milestone(ctx, task.state.name());
         self.slot_migration.task = Some(Box::new(task));
     }
 
@@ -106,7 +106,7 @@ impl Node {
                 true => "trim in progress for some of the slots",
                 false => "server paused",
             };
-            if !std::mem::replace(&mut self.slot_migration.told_of_wait, true) {
+            if !std::mem::replace(&mut self.slot_migration.logged_wait, true) {
                 let slots = ranges(&slots);
                 warning!(
                     self,
@@ -116,7 +116,7 @@ impl Node {
             }
             return;
         }
-        self.slot_migration.told_of_wait = false;
+        self.slot_migration.logged_wait = false;
         let source = match self.migration_source(&slots, true) {
             Ok(source) if source == self.bus.myself => {
                 return self.cancel_migration(ctx, "slots owned by myself now");
@@ -154,7 +154,7 @@ impl Node {
             ctx,
             "Import task {id} started for slots: {slots}, source address: {address}"
         );
-        self.tell_replicas_of_task(ctx);
+        self.propagate_task_state(ctx);
         ctx.out.effects.push(Effect::ReplConnect { link, to });
     }
 
@@ -165,11 +165,11 @@ impl Node {
             true => task.channel_state = TaskState::AuthReply,
             false => task.enter(ctx, TaskState::AuthReply),
         }
-        self.tell_slots(ctx, link, SlotMessage::Auth);
+        self.send_slot_message(ctx, link, SlotMessage::Auth);
     }
 
     /// Handles a message from the source on either connection.
-    pub(super) fn source_says(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
+    pub(super) fn handle_source_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
         let now = self.unix_now();
         let Some(task) = self
             .slot_migration
@@ -179,14 +179,14 @@ impl Node {
         else {
             return;
         };
-        task.heard = now;
+        task.last_received = now;
         let on_channel = task.channel == Some(link);
         match message {
-            SlotMessage::Fine(_) if on_channel => self.go_on_with_keys(ctx, link),
-            SlotMessage::Fine(_) => self.go_on_with_task(ctx, link),
+            SlotMessage::Fine(_) if on_channel => self.advance_rdb_handshake(ctx, link),
+            SlotMessage::Fine(_) => self.advance_main_handshake(ctx, link),
             SlotMessage::Refused(error) => self.refused_by_source(ctx, on_channel, &error),
-            SlotMessage::Keys(batch) => self.take_in_keys(ctx, link, &batch),
-            SlotMessage::Signal(SlotSignal::SnapshotEnds) => self.has_all_keys(ctx, link),
+            SlotMessage::Keys(batch) => self.import_keys(ctx, link, &batch),
+            SlotMessage::Signal(SlotSignal::SnapshotEnds) => self.finish_snapshot(ctx, link),
             SlotMessage::Write(write) if task.state == TaskState::WaitStreamEof => {
                 task.applied += write.wire_bytes();
                 self.apply_migrated(ctx, link, &write);
@@ -219,7 +219,7 @@ impl Node {
     }
 
     /// Advances the main channel's handshake after a successful reply.
-    fn go_on_with_task(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    fn advance_main_handshake(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let (command, next, answer) = match task.state {
             TaskState::AuthReply => (
@@ -236,16 +236,16 @@ impl Node {
                     to: task.destination,
                 },
             ),
-            TaskState::SyncslotsReply => return self.dial_for_keys(ctx),
+            TaskState::SyncslotsReply => return self.open_rdb_channel(ctx),
             _ => return,
         };
         task.enter(ctx, next);
         notice!(self, ctx, "Source node replied to {command}, syncslots can continue...");
-        self.tell_slots(ctx, link, answer);
+        self.send_slot_message(ctx, link, answer);
     }
 
     /// Opens the RDB channel.
-    fn dial_for_keys(&mut self, ctx: &mut Ctx<'_>) {
+    fn open_rdb_channel(&mut self, ctx: &mut Ctx<'_>) {
         notice!(self, ctx, "Source node replied to SYNCSLOTS SYNC, syncslots can continue...");
         let Some(task) = &mut self.slot_migration.task else { return };
         task.enter(ctx, TaskState::InitRdbchannel);
@@ -265,7 +265,7 @@ impl Node {
     }
 
     /// Advances the RDB channel's handshake after a successful reply.
-    fn go_on_with_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    fn advance_rdb_handshake(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let id = task.id;
         if task.channel_state == TaskState::AuthReply {
@@ -276,7 +276,7 @@ impl Node {
                 "Source node replied to AUTH command, syncslots rdb channel operation can \
                  continue..."
             );
-            return self.tell_slots(ctx, link, SlotMessage::Channel(id));
+            return self.send_slot_message(ctx, link, SlotMessage::Channel(id));
         }
         task.channel_state = TaskState::RdbchannelTransfer;
         task.enter(ctx, TaskState::AccumulateBuffer);
@@ -305,7 +305,7 @@ impl Node {
     }
 
     /// Closes the RDB channel once the whole snapshot has arrived.
-    fn has_all_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    fn finish_snapshot(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         task.channel = None;
         task.channel_state = TaskState::Completed;
@@ -336,7 +336,7 @@ impl Node {
             ctx,
             "Successfully streamed accumulated buffer for the import task, applied offset: {bytes}"
         );
-        self.tell_slots(ctx, link, SlotMessage::Applied(bytes));
+        self.send_slot_message(ctx, link, SlotMessage::Applied(bytes));
     }
 
     /// Fails the task after a connection to the source was refused or lost.
@@ -366,16 +366,16 @@ impl Node {
     pub(super) fn import_cron(&mut self, ctx: &mut Ctx<'_>) {
         let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
         let Some(task) = &mut self.slot_migration.task else { return };
-        let is_silent = now - task.heard > timeout;
+        let is_silent = now - task.last_received > timeout;
         match task.state {
             TaskState::Failed if self.bus.cron_iteration.is_multiple_of(RETRY_RUNS) => {
-                **task = SlotTask::clone(task).again();
+                **task = SlotTask::clone(task).retry();
                 self.start_import(ctx);
             }
             TaskState::WaitStreamEof => {
                 let (link, applied) = (task.main, task.applied);
                 if let Some(link) = link {
-                    self.tell_slots(ctx, link, SlotMessage::Applied(applied));
+                    self.send_slot_message(ctx, link, SlotMessage::Applied(applied));
                 }
                 if is_silent {
                     self.fail_migration(ctx, "Main channel - Connection timeout");

@@ -3,7 +3,7 @@
 
 use crate::Node;
 use crate::effect::{Ctx, LinkId, Notice};
-use crate::slot_migration::reach;
+use crate::slot_migration::report_milestone;
 use crate::slot_migration::task::{named_states, ranges};
 use crate::wire::migration::MigrationId;
 use crate::wire::replication::Write;
@@ -68,7 +68,7 @@ impl JobState {
     }
 
     /// Returns true if the job can still succeed.
-    pub(super) const fn is_under_way(self) -> bool {
+    pub(super) const fn is_in_progress(self) -> bool {
         !self.is_over() && !matches!(self, JobState::CleaningUp)
     }
 }
@@ -87,7 +87,7 @@ pub(crate) struct SlotJob {
     pub(super) updated: i64,
     pub(super) acked: i64,
     /// The time of the last message from the other side.
-    pub(super) heard: i64,
+    pub(super) last_received: i64,
     pub(super) link: Option<LinkId>,
     /// The failure reason, or empty if there is none.
     pub(super) message: String,
@@ -115,7 +115,7 @@ impl SlotJob {
             created: now,
             updated: now,
             acked: now,
-            heard: now,
+            last_received: now,
             link: None,
             message: String::new(),
             pause_end: None,
@@ -187,12 +187,12 @@ impl Node {
     }
 
     /// Moves a job to a new state and logs the transition.
-    pub(super) fn move_job(&mut self, ctx: &mut Ctx<'_>, at: usize, state: JobState) {
+    pub(super) fn set_job_state(&mut self, ctx: &mut Ctx<'_>, at: usize, state: JobState) {
         let now = self.unix_now();
         let Some(job) = self.slot_migration.jobs.get_mut(at) else { return };
         job.updated = now;
         let before = std::mem::replace(&mut job.state, state).name();
-        reach(ctx, state.name());
+        report_milestone(ctx, state.name());
         let change = format!(" state transition: {before} -> {}", state.name());
         self.log_job(ctx, at, Level::Notice, ("Slot migration", &change));
     }

@@ -33,9 +33,9 @@ impl Node {
             && job.state != JobState::CleaningUp
             && self.bus.is_master();
         let link = job.link.take();
-        self.clients.hands_over &=
+        self.clients.paused_for_migration &=
             self.slot_migration.jobs.iter().any(|job| job.pause_end.is_some());
-        self.move_job(ctx, at, if cleans { JobState::CleaningUp } else { end });
+        self.set_job_state(ctx, at, if cleans { JobState::CleaningUp } else { end });
         if let Some(link) = link {
             ctx.out.effects.push(Effect::ReplClose(link));
             self.replication.callers.remove(&link);
@@ -52,7 +52,7 @@ impl Node {
             let state = if end == JobState::Success { "success" } else { "failed" };
             let id = id.to_string();
             let words = ["CLUSTER", "SYNCSLOTS", "FINISH", "STATE", state, "NAME", &id];
-            self.tell_replicas(ctx, args(words.into_iter().chain(["MESSAGE", message])));
+            self.propagate_to_replicas(ctx, args(words.into_iter().chain(["MESSAGE", message])));
         }
         if link.is_some() && side == JobSide::Export {
             self.drop_target(ctx);
@@ -96,7 +96,7 @@ impl Node {
         let owners = (self.bus.slots.changes(), self.bus.is_master());
         let have_changed = std::mem::replace(&mut self.slot_migration.owners, owners) != owners;
         for at in 0..self.slot_migration.jobs.len() {
-            if have_changed && self.slot_migration.jobs[at].state.is_under_way() {
+            if have_changed && self.slot_migration.jobs[at].state.is_in_progress() {
                 self.check_owner(ctx, at);
             }
             let job = &self.slot_migration.jobs[at];
@@ -136,7 +136,7 @@ impl Node {
 
     /// Leaves an import to the new master after this node has become a replica.
     fn hand_job_to_master(&mut self, ctx: &mut Ctx<'_>, at: usize) {
-        self.move_job(ctx, at, JobState::OnPrimary);
+        self.set_job_state(ctx, at, JobState::OnPrimary);
         let job = &mut self.slot_migration.jobs[at];
         job.ends = None;
         if let Some(link) = job.link.take() {
@@ -150,7 +150,7 @@ impl Node {
         let jobs = self.slot_migration.jobs.iter();
         let mut exports = jobs
             .enumerate()
-            .filter(|(_, job)| job.side == JobSide::Export && job.state.is_under_way());
+            .filter(|(_, job)| job.side == JobSide::Export && job.state.is_in_progress());
         let done = exports.find(|(_, job)| {
             let target = job.ends.and_then(|(_, target)| self.bus.table.find(target));
             job.slots.iter().all(|slot| self.bus.slots.owner(slot) == target)
@@ -184,7 +184,7 @@ impl Node {
     pub(super) fn fail_jobs(&mut self, ctx: &mut Ctx<'_>, of: Option<JobSide>, why: &str) {
         for at in 0..self.slot_migration.jobs.len() {
             let job = &self.slot_migration.jobs[at];
-            if job.state.is_under_way() && of.is_none_or(|side| job.side == side) {
+            if job.state.is_in_progress() && of.is_none_or(|side| job.side == side) {
                 self.finish_job(ctx, at, JobState::Failed, why);
             }
         }
@@ -213,13 +213,13 @@ impl Node {
     /// Times out silent jobs, advances exports and sends keepalives.
     pub(super) fn jobs_cron(&mut self, ctx: &mut Ctx<'_>) {
         let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
-        let says_alive = self.bus.cron_iteration.is_multiple_of(ALIVE_RUNS);
+        let keepalive_due = self.bus.cron_iteration.is_multiple_of(ALIVE_RUNS);
         for at in 0..self.slot_migration.jobs.len() {
             let job = &self.slot_migration.jobs[at];
-            let is_watched = job.state.is_under_way()
+            let is_watched = job.state.is_in_progress()
                 && !matches!(job.state, JobState::FailoverGranted | JobState::OnPrimary);
-            let heard = if job.side == JobSide::Export { job.acked } else { job.heard };
-            if is_watched && now - heard > timeout {
+            let last_seen = if job.side == JobSide::Export { job.acked } else { job.last_received };
+            if is_watched && now - last_seen > timeout {
                 let after = " after not receiving ack for too long";
                 self.log_job(ctx, at, Level::Warning, ("Timing out slot migration", after));
                 let why = "Timed out after too long with no interaction";
@@ -238,7 +238,7 @@ impl Node {
                     | JobState::Establishing
                     | JobState::Established
             );
-            if let Some(link) = job.link.filter(|_| says_alive && is_watched && !is_silent) {
+            if let Some(link) = job.link.filter(|_| keepalive_due && is_watched && !is_silent) {
                 self.signal_slots(ctx, link, SlotSignal::Alive);
             }
         }

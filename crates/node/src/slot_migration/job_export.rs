@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
 use crate::slot_migration::job::{JobSide, JobState, SlotJob};
-use crate::slot_migration::reach;
+use crate::slot_migration::report_milestone;
 use crate::table::PeerIx;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
@@ -35,7 +35,7 @@ impl Node {
             let before = "Slot migration initiated through CLUSTER MIGRATESLOTS command:";
             let by = format!(" (user request from '{client}')");
             self.log_job(ctx, at, Level::Notice, (before, &by));
-            reach(ctx, JobState::Connecting.name());
+            report_milestone(ctx, JobState::Connecting.name());
             self.dial_target(ctx, at);
         }
     }
@@ -47,8 +47,8 @@ impl Node {
             return self.finish_job(ctx, at, JobState::Failed, why);
         };
         let to: Endpoint = ctx.ids.endpoint(self.bus.table.endpoint(peer));
-        let place = format!(" (ip: {}, port {})", to.ip_text(), to.port);
-        self.log_job(ctx, at, Level::Notice, ("Connecting slot migration", &place));
+        let address = format!(" (ip: {}, port {})", to.ip_text(), to.port);
+        self.log_job(ctx, at, Level::Notice, ("Connecting slot migration", &address));
         let link = ctx.out.new_link();
         self.slot_migration.jobs[at].link = Some(link);
         ctx.out.effects.push(Effect::ReplConnect { link, to });
@@ -58,22 +58,22 @@ impl Node {
     pub(super) fn reached_target(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(at) = self.slot_migration.job_of(link) else { return };
         self.log_job(ctx, at, Level::Notice, ("Slot migration", " connection established."));
-        self.move_job(ctx, at, JobState::Establishing);
+        self.set_job_state(ctx, at, JobState::Establishing);
         let job = &self.slot_migration.jobs[at];
         let Some((from, _)) = job.ends else { return };
         let slots = Arc::new(job.slots.clone());
-        self.tell_slots(ctx, link, SlotMessage::Establish { id: job.id, slots, from });
-        self.move_job(ctx, at, JobState::Established);
+        self.send_slot_message(ctx, link, SlotMessage::Establish { id: job.id, slots, from });
+        self.set_job_state(ctx, at, JobState::Established);
     }
 
     /// Handles a message from the target.
-    pub(super) fn target_says(&mut self, ctx: &mut Ctx<'_>, at: usize, message: SlotMessage) {
+    pub(super) fn handle_target_message(&mut self, ctx: &mut Ctx<'_>, at: usize, message: SlotMessage) {
         let now = self.unix_now();
         let job = &mut self.slot_migration.jobs[at];
         let (Some(link), state) = (job.link, job.state) else { return };
         match message {
             SlotMessage::Fine(_) if state == JobState::Established => {
-                self.move_job(ctx, at, JobState::WaitingToSnapshot);
+                self.set_job_state(ctx, at, JobState::WaitingToSnapshot);
                 self.signal_slots(ctx, link, SlotSignal::Alive);
             }
             SlotMessage::Refused(error) => {
@@ -101,18 +101,18 @@ impl Node {
         let pid = self.send_keys(ctx, link, &slots);
         let before = format!("Started child process {pid} for slot migration");
         self.log_job(ctx, at, Level::Notice, (&before, ""));
-        self.move_job(ctx, at, JobState::Snapshotting);
+        self.set_job_state(ctx, at, JobState::Snapshotting);
     }
 
     /// Starts streaming writes once the snapshot has been sent, beginning with the buffered ones.
     pub(super) fn begin_streaming(&mut self, ctx: &mut Ctx<'_>, at: usize) {
-        self.move_job(ctx, at, JobState::Replicating);
+        self.set_job_state(ctx, at, JobState::Replicating);
         let after = " snapshot finished, starting streaming.";
         self.log_job(ctx, at, Level::Notice, ("Slot migration", after));
         let job = &mut self.slot_migration.jobs[at];
         let Some(link) = job.link else { return };
         for write in std::mem::take(&mut job.held_back) {
-            self.tell_slots(ctx, link, SlotMessage::Write(write));
+            self.send_slot_message(ctx, link, SlotMessage::Write(write));
         }
     }
 
@@ -122,9 +122,9 @@ impl Node {
         let before = "Pausing writes (remaining_repl_size is 0) to allow slot migration";
         self.log_job(ctx, at, Level::Notice, (before, " to finalize failover."));
         self.slot_migration.jobs[at].pause_end = Some(end);
-        self.clients.hands_over = true;
+        self.clients.paused_for_migration = true;
         self.signal_slots(ctx, link, SlotSignal::Paused);
-        self.move_job(ctx, at, JobState::FailoverPaused);
+        self.set_job_state(ctx, at, JobState::FailoverPaused);
     }
 
     /// Grants the target's request for the slots, unless the pause has already expired.
@@ -137,7 +137,7 @@ impl Node {
         };
         job.pause_end = Some(end.max(now + TAKEOVER_TIME));
         self.signal_slots(ctx, link, SlotSignal::Granted);
-        self.move_job(ctx, at, JobState::FailoverGranted);
+        self.set_job_state(ctx, at, JobState::FailoverGranted);
     }
 
     /// Forwards a write to the jobs that export its slot, or buffers it while their snapshot is
@@ -151,7 +151,7 @@ impl Node {
             match (job.state, job.link) {
                 (JobState::Snapshotting, _) => job.held_back.push(write.clone()),
                 (JobState::Replicating, Some(link)) => {
-                    self.tell_slots(ctx, link, SlotMessage::Write(write.clone()));
+                    self.send_slot_message(ctx, link, SlotMessage::Write(write.clone()));
                 }
                 _ => {}
             }

@@ -6,7 +6,7 @@ use crate::Node;
 use crate::bus::{Bus, Todo};
 use crate::effect::{Ctx, LinkId, Notice};
 use crate::slot_migration::job::{JobSide, JobState, SlotJob};
-use crate::slot_migration::reach;
+use crate::slot_migration::report_milestone;
 use crate::slot_migration::trim::limits;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use sim_store::id::NodeIx;
@@ -23,7 +23,7 @@ impl Node {
         (id, from): (MigrationId, NodeIx),
         slots: &SlotSet,
     ) {
-        let answer = match self.import_obstacle(slots, from) {
+        let answer = match self.import_precondition_error(slots, from) {
             Some(why) => SlotMessage::Refused(format!("ERR {why}")),
             None => SlotMessage::Fine("OK"),
         };
@@ -34,14 +34,14 @@ impl Node {
             let (id, source) = (id.to_string(), ctx.ids.id(from).to_string());
             let head = ["CLUSTER", "SYNCSLOTS", "ESTABLISH", "SOURCE", &source, "NAME", &id];
             let head = head.into_iter().chain(["SLOTSRANGE"]).map(str::to_owned);
-            self.tell_replicas(ctx, args(head.chain(limits(slots))));
+            self.propagate_to_replicas(ctx, args(head.chain(limits(slots))));
         }
-        self.tell_slots(ctx, link, answer);
+        self.send_slot_message(ctx, link, answer);
     }
 
     /// Returns the error text if this node cannot take part in a migration, as either source or
     /// target.
-    pub(crate) fn job_obstacle(&self) -> Option<&'static str> {
+    pub(crate) fn migration_precondition_error(&self) -> Option<&'static str> {
         let slots = &self.bus.slots;
         match () {
             () if !self.bus.is_master() => {
@@ -53,8 +53,8 @@ impl Node {
         }
     }
 
-    fn import_obstacle(&self, slots: &SlotSet, from: NodeIx) -> Option<&'static str> {
-        if let Some(obstacle) = self.job_obstacle() {
+    fn import_precondition_error(&self, slots: &SlotSet, from: NodeIx) -> Option<&'static str> {
+        if let Some(obstacle) = self.migration_precondition_error() {
             return Some(obstacle);
         }
         let Some(source) = self.bus.table.find(from) else {
@@ -77,36 +77,36 @@ impl Node {
     ) {
         let job = SlotJob::new(id, JobSide::Import, slots, state, ends, self.unix_now());
         self.slot_migration.jobs.insert(0, job);
-        reach(ctx, state.name());
+        report_milestone(ctx, state.name());
         self.log_job(ctx, 0, Level::Notice, ("New slot import job created:", "."));
         let begins = self.slot_migration.jobs[0].notice(true);
         begins.into_iter().for_each(|notice| ctx.out.notice(notice));
     }
 
     /// Handles a message from the source of an import job.
-    pub(super) fn exporter_says(&mut self, ctx: &mut Ctx<'_>, at: usize, message: SlotMessage) {
+    pub(super) fn handle_exporter_message(&mut self, ctx: &mut Ctx<'_>, at: usize, message: SlotMessage) {
         let now = self.unix_now();
         let job = &mut self.slot_migration.jobs[at];
-        job.heard = now;
+        job.last_received = now;
         let (Some(link), state) = (job.link, job.state) else { return };
         match message {
-            SlotMessage::Keys(batch) => self.take_in_keys(ctx, link, &batch),
+            SlotMessage::Keys(batch) => self.import_keys(ctx, link, &batch),
             SlotMessage::Write(write) => self.apply_migrated(ctx, link, &write),
             SlotMessage::Signal(SlotSignal::Alive) => {
                 job.acked = now;
                 if state == JobState::WaitingForAck {
-                    self.move_job(ctx, at, JobState::ReceivingSnapshot);
+                    self.set_job_state(ctx, at, JobState::ReceivingSnapshot);
                 }
             }
             SlotMessage::Signal(SlotSignal::SnapshotEnds) => {
                 let after = " successfully received slot snapshot. Beginning incremental stream...";
                 self.log_job(ctx, at, Level::Notice, ("Slot migration", after));
                 self.signal_slots(ctx, link, SlotSignal::PausePlease);
-                self.move_job(ctx, at, JobState::WaitingForPaused);
+                self.set_job_state(ctx, at, JobState::WaitingForPaused);
             }
             SlotMessage::Signal(SlotSignal::Paused) => {
                 self.signal_slots(ctx, link, SlotSignal::MayITake);
-                self.move_job(ctx, at, JobState::FailoverRequested);
+                self.set_job_state(ctx, at, JobState::FailoverRequested);
             }
             SlotMessage::Signal(SlotSignal::Granted) => self.take_granted_slots(ctx, at),
             _ => {}
@@ -124,7 +124,7 @@ impl Node {
 
     /// Takes ownership of the granted slots with a new config epoch and broadcasts the change.
     fn take_granted_slots(&mut self, ctx: &mut Ctx<'_>, at: usize) {
-        self.move_job(ctx, at, JobState::FailoverGranted);
+        self.set_job_state(ctx, at, JobState::FailoverGranted);
         self.with_bus(ctx, Bus::bump_epoch_without_consensus);
         let job = &self.slot_migration.jobs[at];
         let (slots, ends) = (job.slots.clone(), job.ends);

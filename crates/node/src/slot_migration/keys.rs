@@ -24,7 +24,7 @@ const BATCH_TIME: Span = Span::millis(100);
 
 /// The progress of a snapshot transfer.
 #[derive(Debug, Clone)]
-pub(super) struct KeySending {
+pub(super) struct SnapshotTransfer {
     to: LinkId,
     /// The batch that is being written.
     batch: KeyBatch,
@@ -63,15 +63,15 @@ impl Node {
         let batch = next_batch(dump, first, key_delay(1, delay));
         let takes = starts_in + key_delay(batch.count, delay) + dump::handling_time(batch.bytes);
         let transfer = self.replication.next_transfer();
-        self.slot_migration.sending = Some(KeySending { to, batch, transfer });
+        self.slot_migration.sending = Some(SnapshotTransfer { to, batch, transfer });
         ctx.out.effects.push(Effect::Transfer { number: transfer, takes });
     }
 
     /// Delivers the finished batch, then starts the next one or ends the snapshot.
     pub(super) fn send_more_keys(&mut self, ctx: &mut Ctx<'_>) {
-        let Some(KeySending { to, batch, .. }) = self.slot_migration.sending.take() else { return };
+        let Some(SnapshotTransfer { to, batch, .. }) = self.slot_migration.sending.take() else { return };
         let (dump, sent) = (Arc::clone(&batch.dump), batch.first + batch.count);
-        self.tell_slots(ctx, to, SlotMessage::Keys(batch));
+        self.send_slot_message(ctx, to, SlotMessage::Keys(batch));
         if sent < dump.keys.len() {
             return self.write_keys(ctx, to, (dump, sent), Span::ZERO);
         }
@@ -97,10 +97,10 @@ impl Node {
     }
 
     /// Creates the keys of a received batch.
-    pub(super) fn take_in_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId, batch: &KeyBatch) {
+    pub(super) fn import_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId, batch: &KeyBatch) {
         for (key, entry) in batch.dump.keys.iter().skip(batch.first).take(batch.count) {
             let slot = Some(Slot::of_key(key));
-            for words in creation(key, entry) {
+            for words in restore_commands(key, entry) {
                 self.apply_migrated(ctx, link, &Write::new(words, slot));
             }
         }
@@ -118,7 +118,7 @@ impl Node {
 }
 
 /// Returns the commands that recreate a key, including its TTL.
-fn creation(key: &[u8], entry: &StoredValue) -> Vec<Args> {
+fn restore_commands(key: &[u8], entry: &StoredValue) -> Vec<Args> {
     let deadline = entry.expires.map(|expires| expires.0.to_string());
     if let Value::String(value) = &entry.value {
         let expiry = deadline.map(|at| args([b"PEXPIREAT", key, at.as_bytes()]));

@@ -28,7 +28,7 @@ mod tests;
 use crate::Node;
 use crate::effect::{Ctx, Effect, Input, LinkId};
 use crate::slot_migration::job::{JobSide, JobState, SlotJob};
-use crate::slot_migration::keys::KeySending;
+use crate::slot_migration::keys::SnapshotTransfer;
 use crate::slot_migration::task::{SlotTask, TaskSide, TaskState};
 use crate::slot_migration::trim::MasterTask;
 use crate::wire::migration::{SlotMessage, SlotSignal};
@@ -73,7 +73,7 @@ impl Milestone {
 }
 
 /// Reports that a migration has entered `state`.
-fn reach(ctx: &mut Ctx<'_>, state: &'static str) {
+fn report_milestone(ctx: &mut Ctx<'_>, state: &'static str) {
     ctx.out.effects.push(Effect::Milestone(Milestone(state)));
 }
 
@@ -83,20 +83,20 @@ pub(crate) struct SlotMigrations {
     /// The Redis task that is running or waiting to be retried. There is at most one.
     task: Option<Box<SlotTask>>,
     /// Finished tasks, newest first.
-    over: Vec<SlotTask>,
+    finished: Vec<SlotTask>,
     /// The snapshot that a child is sending to the destination.
-    sending: Option<KeySending>,
+    sending: Option<SnapshotTransfer>,
     /// Slots whose keys will be deleted as soon as writes are not paused.
     trims: Vec<SlotSet>,
     /// On a replica, the last reported state of its master's task.
-    of_master: Option<MasterTask>,
+    master_task: Option<MasterTask>,
     /// Valkey's migration jobs, newest first.
     jobs: Vec<SlotJob>,
     /// The slot map's change counter and whether this node was a master, as of the last time that
     /// the jobs were checked against them.
     owners: (u64, bool),
     /// True once the log has mentioned that an operation is delayed by a pause or a trim.
-    told_of_wait: bool,
+    logged_wait: bool,
 }
 
 impl SlotMigrations {
@@ -108,8 +108,8 @@ impl SlotMigrations {
     }
 
     /// Returns true if writes may have to be forwarded to a destination.
-    pub(crate) fn listens(&self) -> bool {
-        let exports = |job: &SlotJob| job.side == JobSide::Export && job.state.is_under_way();
+    pub(crate) fn is_exporting(&self) -> bool {
+        let exports = |job: &SlotJob| job.side == JobSide::Export && job.state.is_in_progress();
         self.task.as_ref().is_some_and(|task| task.side == TaskSide::Source)
             || self.jobs.iter().any(exports)
     }
@@ -168,7 +168,7 @@ impl SlotMigrations {
     /// Drops all jobs, because the dataset is being replaced.
     pub(crate) fn forget_slot_jobs(&mut self) {
         self.jobs.clear();
-        self.of_master = None;
+        self.master_task = None;
     }
 }
 
@@ -179,14 +179,14 @@ impl Node {
         let mut incoming = SlotSet::default();
         let known = &self.slot_migration;
         if let Some(task) = known.task.as_ref().filter(|task| task.side == TaskSide::Destination) {
-            incoming.unite(&task.slots);
+            incoming.union_with(&task.slots);
         }
-        if let Some(slots) = known.of_master.as_ref().and_then(MasterTask::incoming) {
-            incoming.unite(slots);
+        if let Some(slots) = known.master_task.as_ref().and_then(MasterTask::incoming) {
+            incoming.union_with(slots);
         }
         for job in known.jobs.iter().filter(|job| !job.state.is_over()) {
             if job.side == JobSide::Import {
-                incoming.unite(&job.slots);
+                incoming.union_with(&job.slots);
             }
         }
         incoming
@@ -231,13 +231,13 @@ impl Node {
     /// Dispatches a message from the other side of a migration.
     fn slot_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
         match (self.slot_migration.job_of(link), message) {
-            (Some(at), message) if link.is_opener() => self.target_says(ctx, at, message),
-            (Some(at), message) => self.exporter_says(ctx, at, message),
+            (Some(at), message) if link.is_opener() => self.handle_target_message(ctx, at, message),
+            (Some(at), message) => self.handle_exporter_message(ctx, at, message),
             (None, SlotMessage::Establish { id, slots, from }) => {
                 self.establish_import(ctx, link, (id, from), &slots);
             }
-            (None, message) if link.is_opener() => self.source_says(ctx, link, message),
-            (None, message) => self.destination_says(ctx, link, message),
+            (None, message) if link.is_opener() => self.handle_source_message(ctx, link, message),
+            (None, message) => self.handle_destination_message(ctx, link, message),
         }
     }
 
@@ -268,13 +268,13 @@ impl Node {
         }
     }
 
-    fn tell_slots(&self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
+    fn send_slot_message(&self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
         let message = ReplMessage::Slots(Box::new(message));
         ctx.out.effects.push(Effect::ReplSend(link, message));
     }
 
     fn signal_slots(&self, ctx: &mut Ctx<'_>, link: LinkId, signal: SlotSignal) {
-        self.tell_slots(ctx, link, SlotMessage::Signal(signal));
+        self.send_slot_message(ctx, link, SlotMessage::Signal(signal));
     }
 }
 

@@ -70,9 +70,9 @@ impl Node {
         let title = side.title();
         notice!(self, ctx, "{title} task {id} completed for slots: {slots} ({did} {keys} keys)");
         if side == TaskSide::Source {
-            self.clients.hands_over = false;
+            self.clients.paused_for_migration = false;
         }
-        self.tell_replicas_of_task(ctx);
-        self.file_task();
+        self.propagate_task_state(ctx);
+        self.archive_task();
     }
 }

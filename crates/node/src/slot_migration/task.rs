@@ -2,7 +2,7 @@
 
 use crate::effect::{Ctx, LinkId, Notice};
 use crate::slot_migration::SlotMigrations;
-use crate::slot_migration::reach;
+use crate::slot_migration::report_milestone;
 use crate::wire::migration::MigrationId;
 use crate::wire::replication::Write;
 use sim_store::id::NodeIx;
@@ -128,7 +128,7 @@ pub(crate) struct SlotTask {
     pub(super) main: Option<LinkId>,
     pub(super) channel: Option<LinkId>,
     /// The Unix time of the last message from the other side, in seconds.
-    pub(super) heard: i64,
+    pub(super) last_received: i64,
     /// The number of bytes of writes that the source has sent. `applied` counts those that the
     /// destination has executed.
     pub(super) sent: u64,
@@ -161,7 +161,7 @@ impl SlotTask {
             paused: None,
             main: None,
             channel: None,
-            heard: now.0 / 1_000,
+            last_received: now.0 / 1_000,
             sent: 0,
             applied: 0,
             buffer: Vec::new(),
@@ -171,11 +171,11 @@ impl SlotTask {
     /// Moves the task to a new state.
     pub(super) fn enter(&mut self, ctx: &mut Ctx<'_>, state: TaskState) {
         self.state = state;
-        reach(ctx, state.name());
+        report_milestone(ctx, state.name());
     }
 
     /// Resets the task for another attempt.
-    pub(super) fn again(self) -> SlotTask {
+    pub(super) fn retry(self) -> SlotTask {
         let ends = (self.source, self.destination);
         SlotTask {
             error: self.error,
@@ -226,8 +226,8 @@ impl SlotMigrations {
     /// finished tasks.
     pub(crate) fn migration_status(&self, ctx: &Ctx<'_>, id: Option<&str>) -> Reply {
         let running = self.task.iter().map(|task| &**task);
-        let all = running.chain(&self.over);
-        let meant = all.filter(|task| id.is_none_or(|id| task.id.to_string() == id));
-        Reply::Array(meant.map(|task| task.reply(ctx)).collect())
+        let all = running.chain(&self.finished);
+        let selected = all.filter(|task| id.is_none_or(|id| task.id.to_string() == id));
+        Reply::Array(selected.map(|task| task.reply(ctx)).collect())
     }
 }

@@ -40,12 +40,12 @@ impl Node {
             return;
         }
         if self.clients_paused() {
-            if !std::mem::replace(&mut self.slot_migration.told_of_wait, true) {
+            if !std::mem::replace(&mut self.slot_migration.logged_wait, true) {
                 notice!(self, ctx, "Trim job is deferred since pause action is in effect.");
             }
             return;
         }
-        self.slot_migration.told_of_wait = false;
+        self.slot_migration.logged_wait = false;
         for slots in std::mem::take(&mut self.slot_migration.trims) {
             self.trim(ctx, &slots);
             self.propagate(ctx, trim_command(&slots));
@@ -59,7 +59,7 @@ impl Node {
     }
 
     /// Applies `TRIMSLOTS RANGES count first last …` from the master.
-    pub(crate) fn trim_as_told(&mut self, ctx: &mut Ctx<'_>, words: &[Vec<u8>]) {
+    pub(crate) fn apply_trimslots(&mut self, ctx: &mut Ctx<'_>, words: &[Vec<u8>]) {
         if words.first().is_some_and(|name| name == b"TRIMSLOTS") {
             self.trim(ctx, &runs(words.get(3..).unwrap_or_default()));
         }
@@ -89,7 +89,7 @@ impl Node {
     }
 
     /// Propagates the task's state to the replicas, which may have to clean up after a failover.
-    pub(super) fn tell_replicas_of_task(&mut self, ctx: &mut Ctx<'_>) {
+    pub(super) fn propagate_task_state(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &self.slot_migration.task else { return };
         let (source, destination) = (ctx.ids.id(task.source), ctx.ids.id(task.destination));
         let operation = match task.side {
@@ -98,7 +98,7 @@ impl Node {
         };
         let (id, state, slots) = (task.id, task.state.name(), ranges(&task.slots));
         let text = format!("{id}:{source}:{destination}:{operation}:{state}:{slots}");
-        self.tell_replicas(ctx, args(["CLUSTER", "SYNCSLOTS", "CONF", "ASM-TASK", &text]));
+        self.propagate_to_replicas(ctx, args(["CLUSTER", "SYNCSLOTS", "CONF", "ASM-TASK", &text]));
     }
 
     /// Records the task state propagated by the master.
@@ -108,7 +108,7 @@ impl Node {
         let ends = [TaskState::Completed, TaskState::Failed];
         let words: Vec<Vec<u8>> =
             slots.split([' ', '-']).map(|number| number.as_bytes().to_vec()).collect();
-        self.slot_migration.of_master = Some(MasterTask {
+        self.slot_migration.master_task = Some(MasterTask {
             id: id.to_owned(),
             side: if operation == "import" { TaskSide::Destination } else { TaskSide::Source },
             end: ends.into_iter().find(|end| end.name() == state),
@@ -121,7 +121,7 @@ impl Node {
     pub(crate) fn end_master_task(&mut self, ctx: &mut Ctx<'_>) {
         let why = "A failover occurred during slot import";
         self.fail_jobs(ctx, Some(JobSide::Import), why);
-        let Some(task) = self.slot_migration.of_master.take() else { return };
+        let Some(task) = self.slot_migration.master_task.take() else { return };
         let imports = task.side == TaskSide::Destination;
         if imports && task.end.is_none() {
             let (id, slots) = (&task.id, ranges(&task.slots));

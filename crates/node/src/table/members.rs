@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::table::census::Census;
+use crate::table::counts::PeerCounts;
 use crate::table::peer::{Histories, Peer};
 use crate::table::{Names, PeerIx, Table};
 use crate::wire::flags::Flags;
@@ -56,7 +56,7 @@ impl Table {
         assert!(self.is_empty() && self.free.is_empty(), "only an empty table can be filled");
         self.names = Arc::clone(names);
         self.listed.take();
-        self.concise = true;
+        self.shares_names = true;
         self.histories = Histories::new(now);
         self.peers.reserve_exact(names.len());
         for at in 0..names.len() {
@@ -82,9 +82,9 @@ impl Table {
         }
         self.vitals.reset(ix);
         self.put_flags(ix, flags);
-        self.census.replace(Census::default(), Census::of(flags, false));
+        self.census.replace(PeerCounts::default(), PeerCounts::of(flags, false));
         self.topology += 1;
-        self.refresh_calm(ix);
+        self.refresh_healthy(ix);
         self.put_in_order(ids, ix);
     }
 
@@ -114,8 +114,8 @@ impl Table {
 
     /// Removes a node from the table. The caller must clear any references to it (§2.5).
     pub fn remove(&mut self, ix: PeerIx) {
-        let census = Census::of(self.flags(ix), self.link(ix).is_some());
-        self.census.replace(census, Census::default());
+        let census = PeerCounts::of(self.flags(ix), self.link(ix).is_some());
+        self.census.replace(census, PeerCounts::default());
         self.topology += 1;
         self.names_mut().forget(ix);
         self.take_out_of_order(ix);

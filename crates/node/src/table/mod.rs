@@ -7,7 +7,7 @@
 //! holds the rest.
 //!
 //! Ping and pong times, flags, links and failure reports can only be changed through the table,
-//! which keeps its counters ([`Census`]) and fast-path bits up to date. The table contains no
+//! which keeps its counters ([`PeerCounts`]) and fast-path bits up to date. The table contains no
 //! protocol logic.
 //!
 //! # Terminology
@@ -27,46 +27,46 @@
 //! - *compact entry*: a gossip entry that consists only of a pong offset. A receiver that shares
 //!   the sender's [`Names`] can merge these in bulk.
 
-mod census;
-mod chance;
-mod drawn;
-mod few;
-mod lottery;
-mod marks;
+mod counts;
+mod probabilities;
+mod scratch;
+mod small_sample;
+mod sampler;
+mod peer_set;
 mod members;
 mod order;
 mod peer;
-mod silence;
-mod traits;
-mod vital;
+mod due_peers;
+mod peer_bits;
+mod hot_state;
 
 use std::cell::OnceCell;
 use std::sync::Arc;
 
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
-use crate::wire::section::{Gossip, Section};
+use crate::wire::section::{Gossip, GossipSection};
 use sim_store::id::{EndpointIx, Ids, NodeId, NodeIx};
 use sim_store::rng::Stream;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
 pub use crate::wire::names::{Names, PeerIx};
-pub use census::Census;
-pub use drawn::Drawn;
-pub(crate) use few::Few;
-pub use lottery::{Lottery, Quota};
-pub use marks::Marks;
+pub use counts::PeerCounts;
+pub use scratch::GossipScratch;
+pub(crate) use small_sample::SmallSample;
+pub use sampler::{Sampler, Quota};
+pub use peer_set::PeerSet;
 pub(crate) use members::Listed;
 use order::BucketOrder;
 use peer::Histories;
 pub use peer::{FailReport, Peer, PeerHistory};
-use vital::Vitals;
+use hot_state::HotState;
 
 /// The nodes that one process knows, including itself.
 #[derive(Debug, Clone)]
 pub struct Table {
-    vitals: Vitals,
+    vitals: HotState,
     names: Arc<Names>,
     /// The IDs and addresses of all nodes, cached on first use.
     listed: OnceCell<Arc<[Listed]>>,
@@ -74,13 +74,13 @@ pub struct Table {
     histories: Histories,
     free: Vec<PeerIx>,
     order: BucketOrder,
-    census: Census,
+    census: PeerCounts,
     /// The empty slot set, shared by all nodes without slots.
     no_slots: Arc<SlotSet>,
     /// The total length of all replica lists.
     replicas: u32,
     /// True while `names` is still shared with other nodes, which allows compact gossip entries.
-    concise: bool,
+    shares_names: bool,
     /// The change counter returned by [`topology`](Table::topology).
     topology: u64,
 }
@@ -97,17 +97,17 @@ impl Table {
     #[must_use]
     pub fn new(seed: u64) -> Table {
         Table {
-            vitals: Vitals::default(),
+            vitals: HotState::default(),
             names: Arc::default(),
             listed: OnceCell::new(),
             peers: Vec::new(),
             histories: Histories::new(Millis::NEVER),
             free: Vec::new(),
             order: BucketOrder::new(seed),
-            census: Census::default(),
+            census: PeerCounts::default(),
             no_slots: Arc::default(),
             replicas: 0,
-            concise: false,
+            shares_names: false,
             topology: 0,
         }
     }
@@ -166,7 +166,7 @@ impl Table {
 
     /// Returns the names for modification. This unshares them and so disables compact gossip.
     fn names_mut(&mut self) -> &mut Names {
-        self.concise = false;
+        self.shares_names = false;
         self.listed.take();
         Arc::make_mut(&mut self.names)
     }
@@ -202,22 +202,22 @@ impl Table {
     #[must_use]
     #[inline]
     pub fn pong_received(&self, ix: PeerIx) -> Millis {
-        let (pulse, answered) = (self.pulse(ix), self.peer(ix).answered);
+        let (pulse, answered) = (self.pong_secs(ix), self.peer(ix).answered);
         if whole_seconds(answered) == pulse { answered } else { Millis(i64::from(pulse) * 1_000) }
     }
 
     /// Returns the time of a node's last pong in whole seconds (§0.3.3).
     #[must_use]
     #[inline]
-    pub fn pulse(&self, ix: PeerIx) -> u32 {
-        self.vitals.pulse(ix)
+    pub fn pong_secs(&self, ix: PeerIx) -> u32 {
+        self.vitals.pong_secs(ix)
     }
 
     /// Returns true if a node has no pending ping, no failure reports and no PFAIL or FAIL flag.
     #[must_use]
     #[inline]
-    pub fn is_calm(&self, ix: PeerIx) -> bool {
-        self.vitals.is_calm(ix)
+    pub fn is_healthy(&self, ix: PeerIx) -> bool {
+        self.vitals.is_healthy(ix)
     }
 
     /// Returns a node's replicas in insertion order (§2.4).
@@ -297,8 +297,8 @@ impl Table {
     /// Returns the node at the given position in iteration order.
     #[must_use]
     #[inline]
-    pub fn at(&self, place: usize) -> PeerIx {
-        self.order()[place]
+    pub fn at(&self, position: usize) -> PeerIx {
+        self.order()[position]
     }
 
     /// Returns a node's position in iteration order.
@@ -310,51 +310,51 @@ impl Table {
 
     /// Returns a sampler for the table, consuming one word of `stream`.
     #[inline]
-    pub fn lottery(&self, stream: &mut Stream) -> Lottery<'_> {
-        Lottery::new(&self.vitals, stream.burst())
+    pub fn sampler(&self, stream: &mut Stream) -> Sampler<'_> {
+        Sampler::new(&self.vitals, stream.burst())
     }
 
     /// Samples all nodes for a gossip section at once, or returns `None` if the table is too large
     /// for this.
     #[inline]
-    pub(crate) fn draw_few(
+    pub(crate) fn sample_small(
         &self,
         stream: &mut Stream,
         quota: Quota,
-        hoped_for: usize,
-    ) -> Option<Few> {
-        let is_small = self.capacity() <= few::PLACES;
-        is_small.then(|| Few::draw(&self.vitals, stream.burst(), quota, hoped_for))
+        fresh_nodes: usize,
+    ) -> Option<SmallSample> {
+        let is_small = self.capacity() <= small_sample::MAX_CAPACITY;
+        is_small.then(|| SmallSample::draw(&self.vitals, stream.burst(), quota, fresh_nodes))
     }
 
     /// Adds a node to a gossip section, as a compact entry if possible.
     #[inline]
-    pub(crate) fn tell(&self, ix: PeerIx, section: &mut Section) {
-        match self.concise.then(|| self.vitals.plain_pulse(ix)).flatten() {
-            Some(pulse) => section.brief.tell(ix, pulse),
-            None => section.push(self.describe(ix)),
+    pub(crate) fn add_to_gossip(&self, ix: PeerIx, section: &mut GossipSection) {
+        match self.shares_names.then(|| self.vitals.fast_path_offset(ix)).flatten() {
+            Some(pulse) => section.compact.insert(ix, pulse),
+            None => section.push(self.gossip_entry(ix)),
         }
     }
 
     /// Prepares a gossip section for `wanted` entries. Returns true if compact entries can be used.
     #[inline]
-    pub(crate) fn open_section(&mut self, section: &mut Section, wanted: usize) -> bool {
-        if self.concise {
-            self.vitals.weigh(wanted);
-            section.brief.open(&self.names, self.vitals.base());
+    pub(crate) fn open_section(&mut self, section: &mut GossipSection, wanted: usize) -> bool {
+        if self.shares_names {
+            self.vitals.prepare_probabilities(wanted);
+            section.compact.open(&self.names, self.vitals.base());
         }
-        self.concise
+        self.shares_names
     }
 
     /// Builds the gossip entry for a node (§4.2.1).
     #[inline]
-    pub fn describe(&self, ix: PeerIx) -> Gossip {
+    pub fn gossip_entry(&self, ix: PeerIx) -> Gossip {
         Gossip {
             node: self.node(ix),
             endpoint: self.endpoint(ix),
             // A healthy node has no pending ping, so its `Peer` record does not need to be read.
-            ping_sent: if self.is_calm(ix) { 0 } else { whole_seconds(self.ping_sent(ix)) },
-            pong_received: self.pulse(ix),
+            ping_sent: if self.is_healthy(ix) { 0 } else { whole_seconds(self.ping_sent(ix)) },
+            pong_received: self.pong_secs(ix),
             flags: self.flags(ix),
         }
     }
@@ -369,13 +369,13 @@ impl Table {
 
     /// Merges a section's compact entries, and appends those that need the slow path to `rest`.
     #[inline]
-    pub(crate) fn merge_briefs(&mut self, section: &Section, limit: u32, rest: &mut Vec<Gossip>) {
-        let briefs = &section.brief;
+    pub(crate) fn merge_compact(&mut self, section: &GossipSection, limit: u32, rest: &mut Vec<Gossip>) {
+        let briefs = &section.compact;
         if briefs.count == 0 {
             return;
         }
-        match briefs.speaks_of(&self.names) {
-            true => self.vitals.merge_briefs(briefs, limit, rest),
+        match briefs.uses_names(&self.names) {
+            true => self.vitals.merge_compact(briefs, limit, rest),
             false => rest.extend(briefs.iter()),
         }
     }
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_node_is_gone_and_its_place_is_used_again() {
+    fn removed_node_index_is_reused() {
         let (mut table, mut ids, peers) = filled(5, 1);
         let node = table.node(peers[2]);
         table.remove(peers[2]);
@@ -437,7 +437,7 @@ mod tests {
         let (mut table, _, peers) = filled(7, 5);
         table.remove(peers[3]);
         let mut stream = Seed(1).stream(Purpose::Gossip, 0, 0);
-        let mut lottery = table.lottery(&mut stream);
+        let mut lottery = table.sampler(&mut stream);
         let mut counts = [0_u32; 7];
         while counts.iter().sum::<u32>() < 30_000 {
             counts[lottery.draw().index()] += 1;
@@ -462,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_shared_until_somebody_learns_something_new() {
+    fn names_are_copied_on_write() {
         let (table, mut ids, peers) = filled(3, 1);
         let names = Arc::clone(&table.names);
         let mut copies = [Table::new(7), Table::new(8)];

@@ -29,7 +29,7 @@ pub struct Peer {
     /// The connection number of the outbound link, or `NO_LINK`. The top bit (`REPORTED`) is set if
     /// [`PeerHistory::fail_reports`] is not empty.
     link: u32,
-    /// The index of the node's master, or `NOBODY` if it has none or the master is unknown.
+    /// The index of the node's master, or `NO_MASTER` if it has none or the master is unknown.
     replica_of: u16,
     /// The number of slots owned. Change it only through
     /// [`set_slot_count`](super::Table::set_slot_count).
@@ -65,13 +65,13 @@ pub struct FailReport {
 #[derive(Debug, Clone)]
 pub(super) struct Histories {
     /// The record shared by all nodes without an entry.
-    usual: PeerHistory,
-    told: BTreeMap<PeerIx, PeerHistory>,
+    default: PeerHistory,
+    entries: BTreeMap<PeerIx, PeerHistory>,
 }
 
 const REPORTED: u32 = 1 << 31;
 const NO_LINK: u32 = REPORTED - 1;
-const NOBODY: u16 = u16::MAX;
+const NO_MASTER: u16 = u16::MAX;
 
 impl Peer {
     pub(super) fn new(no_slots: Arc<SlotSet>) -> Peer {
@@ -84,7 +84,7 @@ impl Peer {
             repl_offset: 0,
             slots: no_slots,
             link: NO_LINK,
-            replica_of: NOBODY,
+            replica_of: NO_MASTER,
             slot_count: 0,
         }
     }
@@ -114,11 +114,11 @@ impl Peer {
     #[must_use]
     #[inline]
     pub fn replica_of(&self) -> Option<PeerIx> {
-        (self.replica_of != NOBODY).then_some(PeerIx(self.replica_of))
+        (self.replica_of != NO_MASTER).then_some(PeerIx(self.replica_of))
     }
 
     pub fn set_replica_of(&mut self, master: Option<PeerIx>) {
-        self.replica_of = master.map_or(NOBODY, |ix| ix.0);
+        self.replica_of = master.map_or(NO_MASTER, |ix| ix.0);
     }
 }
 
@@ -138,24 +138,24 @@ impl PeerHistory {
 impl Histories {
     /// Creates empty storage in which nodes default to a creation time of `now`.
     pub(super) fn new(now: Millis) -> Histories {
-        Histories { usual: PeerHistory::new(now), told: BTreeMap::new() }
+        Histories { default: PeerHistory::new(now), entries: BTreeMap::new() }
     }
 
     /// Resets the entry for a new node.
     pub(super) fn begin(&mut self, ix: PeerIx, now: Millis) {
-        self.told.remove(&ix);
-        if now != self.usual.ctime {
-            self.told.insert(ix, PeerHistory::new(now));
+        self.entries.remove(&ix);
+        if now != self.default.ctime {
+            self.entries.insert(ix, PeerHistory::new(now));
         }
     }
 
     pub(super) fn get(&self, ix: PeerIx) -> &PeerHistory {
-        self.told.get(&ix).unwrap_or(&self.usual)
+        self.entries.get(&ix).unwrap_or(&self.default)
     }
 
     /// Returns a node's entry for modification, creating it from the default if necessary.
     pub(super) fn get_mut(&mut self, ix: PeerIx) -> &mut PeerHistory {
-        self.told.entry(ix).or_insert_with(|| self.usual.clone())
+        self.entries.entry(ix).or_insert_with(|| self.default.clone())
     }
 }
 

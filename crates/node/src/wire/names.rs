@@ -39,11 +39,11 @@ pub struct Names {
     endpoints: Vec<EndpointIx>,
     /// The initial flags of the members of a pre-formed cluster.
     flags: Vec<Flags>,
-    /// Table indices by interned ID, with `NOBODY` for unknown nodes.
+    /// Table indices by interned ID, with `UNKNOWN` for unknown nodes.
     by_node: Vec<u16>,
 }
 
-const NOBODY: u16 = u16::MAX;
+const UNKNOWN: u16 = u16::MAX;
 
 impl Names {
     /// Builds the mapping for the members of a pre-formed cluster.
@@ -89,7 +89,7 @@ impl Names {
     #[inline]
     pub(crate) fn find(&self, node: NodeIx) -> Option<PeerIx> {
         match self.by_node.get(node.0 as usize) {
-            Some(&at) if at != NOBODY => Some(PeerIx(at)),
+            Some(&at) if at != UNKNOWN => Some(PeerIx(at)),
             _ => None,
         }
     }
@@ -116,14 +116,14 @@ impl Names {
         }
         let key = node.0 as usize;
         if self.by_node.len() <= key {
-            self.by_node.resize(key + 1, NOBODY);
+            self.by_node.resize(key + 1, UNKNOWN);
         }
-        assert_eq!(self.by_node[key], NOBODY, "the node is already in the table");
+        assert_eq!(self.by_node[key], UNKNOWN, "the node is already in the table");
         self.by_node[key] = ix.0;
     }
 
     pub(crate) fn forget(&mut self, ix: PeerIx) {
         let key = self.node(ix).0 as usize;
-        self.by_node[key] = NOBODY;
+        self.by_node[key] = UNKNOWN;
     }
 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use crate::wire::flags::Flags;
-use crate::wire::section::Section;
+use crate::wire::section::GossipSection;
 use sim_store::id::{EndpointIx, Ids, NodeIx};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::slot::SlotSet;
@@ -152,7 +152,7 @@ pub struct Packet {
     /// FAIL.
     pub force_ack: bool,
     /// The gossip section of PING, PONG and MEET.
-    pub gossip: Section,
+    pub gossip: GossipSection,
     /// The type-specific payload.
     pub body: Body,
 }
@@ -219,7 +219,7 @@ impl PacketPool {
                 state_ok: false,
                 paused: false,
                 force_ack: false,
-                gossip: Section::default(),
+                gossip: GossipSection::default(),
                 body: Body::Empty,
             })
         });

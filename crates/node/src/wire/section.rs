@@ -30,10 +30,10 @@ pub struct Gossip {
 
 /// The gossip section of a packet.
 #[derive(Debug, Clone, Default)]
-pub struct Section {
+pub struct GossipSection {
     /// The entries that are not in compact form.
     full: Vec<Gossip>,
-    pub(crate) brief: Briefs,
+    pub(crate) compact: CompactGossip,
     /// The ping extensions that follow the gossip entries.
     pub extensions: Extensions,
 }
@@ -46,12 +46,12 @@ pub struct Extensions {
     /// The nodes on the sender's blacklist, each with its remaining TTL in seconds.
     pub forgotten: Vec<(NodeIx, i64)>,
     /// The sender's announced names, if it has any.
-    pub names: Option<Arc<GivenNames>>,
+    pub names: Option<Arc<AnnouncedNames>>,
 }
 
 /// A node's announced hostname and human-readable name. Either may be empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GivenNames {
+pub struct AnnouncedNames {
     /// The value of `cluster-announce-hostname`.
     pub host: String,
     /// The value of `cluster-announce-human-nodename`.
@@ -60,7 +60,7 @@ pub struct GivenNames {
 
 /// The compact entries of a gossip section.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Briefs {
+pub(crate) struct CompactGossip {
     /// The mapping that the indices refer to. All included nodes still have their initial flags.
     names: Arc<Names>,
     /// The Unix time, in seconds, that the pong offsets are relative to.
@@ -70,19 +70,19 @@ pub(crate) struct Briefs {
     /// The number of nodes included.
     pub(crate) count: usize,
     /// Each node's last pong in seconds after `base`, indexed by `PeerIx`.
-    pub(crate) pulses: Vec<u8>,
+    pub(crate) pong_offsets: Vec<u8>,
 }
 
 /// The pong offset of a node that is not included.
-pub(crate) const NOT_TOLD: u8 = 0;
+pub(crate) const ABSENT: u8 = 0;
 
 /// The pong offset of a node that has never replied.
 pub(crate) const NEVER_SEEN: u8 = 1;
 
-impl Section {
+impl GossipSection {
     #[must_use]
     pub fn len(&self) -> usize {
-        self.brief.count + self.full.len()
+        self.compact.count + self.full.len()
     }
 
     #[must_use]
@@ -102,7 +102,7 @@ impl Section {
 
     /// Iterates over the compact entries and then the full ones.
     pub fn iter(&self) -> impl Iterator<Item = Gossip> + '_ {
-        self.brief.iter().chain(self.full.iter().copied())
+        self.compact.iter().chain(self.full.iter().copied())
     }
 
     /// Returns the entries that are not in compact form.
@@ -111,7 +111,7 @@ impl Section {
     }
 
     /// Removes the entries that are flagged as PFAIL.
-    pub(crate) fn hide_suspicions(&mut self) {
+    pub(crate) fn remove_pfail_entries(&mut self) {
         self.full.retain(|gossip| !gossip.flags.any(Flags::PFAIL));
     }
 
@@ -119,50 +119,50 @@ impl Section {
     #[inline]
     pub fn clear(&mut self) {
         self.full.clear();
-        self.brief.count = 0;
+        self.compact.count = 0;
         self.extensions.shard = None;
         self.extensions.forgotten.clear();
     }
 }
 
-impl Briefs {
+impl CompactGossip {
     /// Starts an empty set of entries for the given names and base time.
     #[inline]
     pub(crate) fn open(&mut self, names: &Arc<Names>, base: u32) {
         if !Arc::ptr_eq(&self.names, names) {
             self.names = Arc::clone(names);
-            self.pulses.resize(names.len(), NOT_TOLD);
+            self.pong_offsets.resize(names.len(), ABSENT);
         }
         self.base = base;
-        self.close();
+        self.clear();
     }
 
     /// Removes all entries.
     #[inline]
-    pub(crate) fn close(&mut self) {
+    pub(crate) fn clear(&mut self) {
         (self.newest, self.count) = (0, 0);
-        self.pulses.fill(NOT_TOLD);
+        self.pong_offsets.fill(ABSENT);
     }
 
     /// Adds a node that is not included yet.
     #[inline]
-    pub(crate) fn tell(&mut self, ix: PeerIx, pulse: u8) {
-        let pulse = pulse.max(NEVER_SEEN);
-        self.pulses[ix.index()] = pulse;
+    pub(crate) fn insert(&mut self, ix: PeerIx, offset: u8) {
+        let pulse = offset.max(NEVER_SEEN);
+        self.pong_offsets[ix.index()] = pulse;
         self.newest = self.newest.max(pulse);
         self.count += 1;
     }
 
     /// Returns true if the indices refer to `names`.
     #[inline]
-    pub(crate) fn speaks_of(&self, names: &Arc<Names>) -> bool {
+    pub(crate) fn uses_names(&self, names: &Arc<Names>) -> bool {
         Arc::ptr_eq(&self.names, names)
     }
 
     /// Decodes the entry for a node, or returns `None` if it is not included.
     pub(crate) fn entry(&self, ix: PeerIx) -> Option<Gossip> {
-        let pulse = *self.pulses.get(ix.index()).filter(|_| self.count > 0)?;
-        let flags = self.names.first_flags(ix).filter(|_| pulse != NOT_TOLD)?;
+        let pulse = *self.pong_offsets.get(ix.index()).filter(|_| self.count > 0)?;
+        let flags = self.names.first_flags(ix).filter(|_| pulse != ABSENT)?;
         Some(Gossip {
             node: self.names.node(ix),
             endpoint: self.names.endpoint(ix),
@@ -174,20 +174,20 @@ impl Briefs {
 
     /// Iterates over the decoded entries.
     pub(crate) fn iter(&self) -> impl Iterator<Item = Gossip> + '_ {
-        let nodes = if self.count > 0 { self.pulses.len() } else { 0 };
+        let nodes = if self.count > 0 { self.pong_offsets.len() } else { 0 };
         (0..nodes).filter_map(|at| self.entry(PeerIx(at as u16)))
     }
 }
 
-impl PartialEq for Section {
-    fn eq(&self, other: &Section) -> bool {
+impl PartialEq for GossipSection {
+    fn eq(&self, other: &GossipSection) -> bool {
         self.iter().eq(other.iter())
     }
 }
 
-impl FromIterator<Gossip> for Section {
-    fn from_iter<I: IntoIterator<Item = Gossip>>(entries: I) -> Section {
-        Section { full: entries.into_iter().collect(), ..Section::default() }
+impl FromIterator<Gossip> for GossipSection {
+    fn from_iter<I: IntoIterator<Item = Gossip>>(entries: I) -> GossipSection {
+        GossipSection { full: entries.into_iter().collect(), ..GossipSection::default() }
     }
 }
 
@@ -196,13 +196,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn brief_entries_say_all_that_others_say_4_2_1() {
+    fn compact_entries_decode_to_full_entries_4_2_1() {
         let named =
             [(NodeIx(4), EndpointIx(7), Flags::MASTER), (NodeIx(5), EndpointIx(8), Flags::REPLICA)];
         let names = Names::of(named);
-        let mut section = Section::default();
-        section.brief.open(&names, 1_000);
-        (section.brief.pulses[1], section.brief.count) = (25, 1);
+        let mut section = GossipSection::default();
+        section.compact.open(&names, 1_000);
+        (section.compact.pong_offsets[1], section.compact.count) = (25, 1);
         let entry = Gossip {
             node: NodeIx(5),
             endpoint: EndpointIx(8),
@@ -211,7 +211,7 @@ mod tests {
             flags: Flags::REPLICA,
         };
         assert_eq!(section, [entry].into_iter().collect());
-        section.brief.pulses[1] = NEVER_SEEN;
+        section.compact.pong_offsets[1] = NEVER_SEEN;
         let never = Gossip { pong_received: 0, ..entry };
         assert_eq!(section, [never].into_iter().collect());
         section.clear();

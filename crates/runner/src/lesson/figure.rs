@@ -2,9 +2,9 @@
 
 use thiserror::Error;
 
-use crate::lesson::{end_lesson, line, written};
+use crate::lesson::{strip_lesson, line, to_toml};
 use crate::runner::record::Ending;
-use crate::story::telling::count;
+use crate::story::narration::count;
 use crate::sweep::{BadMeasure, Measure, Run, Unit};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
@@ -12,27 +12,27 @@ use sim_scenario::plan::lesson::Figure;
 use sim_scenario::{load, parse};
 
 /// A lesson statistic that is ready to be measured. Run the plan with many seeds, then format the
-/// results with [`Measured::sentence`].
+/// results with [`PreparedFigure::sentence`].
 #[derive(Debug)]
-pub struct Measured {
+pub struct PreparedFigure {
     pub plan: Plan,
     /// At most one measure. If empty, the figure counts the runs that complete.
     pub measures: Vec<Measure>,
-    says: String,
+    template: String,
 }
 
 /// An error in the definition of a lesson statistic.
 #[derive(Debug, Error)]
-pub enum NoFigure {
-    #[error("{}", .0.diagnostics.first().map_or("", |mistake| &mistake.message))]
+pub enum FigureError {
+    #[error("{}", .0.diagnostics.first().map_or("", |diagnostic| &diagnostic.message))]
     Rejected(Box<Rejected>),
     #[error("{0}")]
     Measure(#[from] BadMeasure),
 }
 
-impl From<Box<Rejected>> for NoFigure {
-    fn from(rejected: Box<Rejected>) -> NoFigure {
-        NoFigure::Rejected(rejected)
+impl From<Box<Rejected>> for FigureError {
+    fn from(rejected: Box<Rejected>) -> FigureError {
+        FigureError::Rejected(rejected)
     }
 }
 
@@ -41,19 +41,19 @@ impl From<Box<Rejected>> for NoFigure {
 /// # Errors
 /// Returns an error if the figure's overrides make the scenario invalid, or if its measure is
 /// invalid.
-pub fn measured(figure: &Figure, name: &str, bytes: &[u8]) -> Result<Measured, NoFigure> {
+pub fn prepare_figure(figure: &Figure, name: &str, bytes: &[u8]) -> Result<PreparedFigure, FigureError> {
     let mut file = parse(name, bytes, &figure.set)?;
     if !figure.steps.is_empty() {
         file.script.value.steps = figure.steps.iter().map(|step| line(step)).collect();
     }
-    end_lesson(&mut file);
-    let plan = load(name, written(&file)?.as_bytes(), &[])?;
+    strip_lesson(&mut file);
+    let plan = load(name, to_toml(&file)?.as_bytes(), &[])?;
     let measures = figure.measure.iter().map(|measure| Measure::parse(measure, &plan));
     let measures = measures.collect::<Result<_, _>>()?;
-    Ok(Measured { plan, measures, says: figure.says.clone() })
+    Ok(PreparedFigure { plan, measures, template: figure.says.clone() })
 }
 
-impl Measured {
+impl PreparedFigure {
     /// Returns the value measured in a run, or `None` if the event did not occur.
     #[must_use]
     pub fn value(&self, run: &Run) -> Option<u64> {
@@ -76,7 +76,7 @@ impl Measured {
         let time = spread(&values, |value| format!("{:.1}", value as f64 / seconds), " s");
         let number = spread(&values, count, "");
         let often = often(values.len(), runs.len());
-        self.says.replace("{time}", &time).replace("{number}", &number).replace("{often}", &often)
+        self.template.replace("{time}", &time).replace("{number}", &number).replace("{often}", &often)
     }
 }
 
@@ -106,10 +106,10 @@ mod tests {
     use sim_store::rng::Seed;
 
     #[test]
-    fn a_figure_is_what_its_runs_come_to() {
+    fn figures_summarise_their_runs() {
         let lesson = load("lesson", LESSON.as_bytes(), &[]).unwrap().lesson.unwrap();
         let sentences = lesson.figures.iter().map(|figure| {
-            let measured = measured(figure, "lesson", LESSON.as_bytes()).unwrap();
+            let measured = prepare_figure(figure, "lesson", LESSON.as_bytes()).unwrap();
             let (plan, measures) = (&measured.plan, &measured.measures[..]);
             let sweep = Sweep { plan, measures, seeds: "0..4".parse().unwrap() };
             let runs: Vec<_> =
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_read_as_people_write_them() {
+    fn formats_frequencies_and_ranges() {
         assert_eq!(often(892, 1_000), "in 892 of 1,000 runs");
         assert_eq!([often(0, 5), often(5, 5)], ["never", "always"]);
         assert_eq!(spread(&[1, 2, 9], |value| value.to_string(), " s"), "1 to 9 s (median 2)");

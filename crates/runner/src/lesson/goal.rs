@@ -1,6 +1,6 @@
 //! Checks a learner's scenario against the goal of a lesson.
 
-use crate::lesson::{line, written};
+use crate::lesson::{line, to_toml};
 use crate::runner::record::{Ending, Silence};
 use crate::runner::{self, Options};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
@@ -41,23 +41,23 @@ pub fn judge(goal: &Goal, name: &str, bytes: &[u8]) -> Result<GoalResult, Box<Re
         return Ok(GoalResult::NotThisWay(step));
     }
     steps.extend(goal.steps.iter().map(|step| line(step)));
-    let plan = load(name, written(&file)?.as_bytes(), &[])?;
+    let plan = load(name, to_toml(&file)?.as_bytes(), &[])?;
     let options = Options { without_logs: true, ..Options::default() };
     let summary = runner::run(&plan, &options, &mut Silence).summary;
     Ok(match (summary.ending, summary.failure) {
         (Ending::Done, _) => GoalResult::Reached,
-        (_, Some(failure)) => GoalResult::NotYet(awaited(&plan, goal, &failure)),
+        (_, Some(failure)) => GoalResult::NotYet(describe_failure(&plan, goal, &failure)),
         (ending, None) => GoalResult::NotYet(ending.word().to_owned()),
     })
 }
 
 /// Describes the failure, which is either an unmet goal condition or one of the learner's own
 /// steps.
-fn awaited(plan: &Plan, goal: &Goal, failure: &Diagnostic) -> String {
+fn describe_failure(plan: &Plan, goal: &Goal, failure: &Diagnostic) -> String {
     let Diagnostic { message, label, span, .. } = failure;
     let step = plan.steps.iter().find(|step| step.span.contains(&span.start));
     let step = step.map_or("", |step| step.text.as_str());
-    match step.strip_prefix("expect ").filter(|_| goal.steps.iter().any(|asked| asked == step)) {
+    match step.strip_prefix("expect ").filter(|_| goal.steps.iter().any(|required| required == step)) {
         Some(condition) => {
             format!("the goal is `{condition}`, but {}.", failure.finding())
         }
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_goal_is_reached_by_what_has_become_of_the_cluster() {
+    fn goal_checks_final_state_and_forbidden_steps() {
         assert_eq!(judged("'after 1s partition 7000 | rest'"), GoalResult::Reached);
         assert_eq!(
             judged("'after 1s kill 7000'"),
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_said_in_the_words_of_the_goal() {
+    fn unmet_goal_names_the_condition() {
         let GoalResult::NotYet(why) = judged("'wait 1s'") else { panic!("nothing was done") };
         assert!(why.starts_with("the goal is `7003 info role = master`, but "), "{why}");
     }

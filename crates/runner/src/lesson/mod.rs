@@ -8,7 +8,7 @@
 mod figure;
 mod goal;
 
-pub use figure::{Measured, NoFigure, measured};
+pub use figure::{PreparedFigure, FigureError, prepare_figure};
 pub use goal::{GoalResult, judge};
 
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
@@ -24,14 +24,14 @@ const TIME_TO_ACT: &str = "wait 1m";
 ///
 /// # Errors
 /// Returns an error if the file is not a valid scenario.
-pub fn ground(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
+pub fn starting_scenario(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
     let mut file = parse(name, bytes, &[])?;
     let steps = &mut file.script.value.steps;
     let question = steps.iter().position(is_question).unwrap_or(steps.len());
     steps.truncate(question);
     steps.push(line(TIME_TO_ACT));
-    end_lesson(&mut file);
-    written(&file)
+    strip_lesson(&mut file);
+    to_toml(&file)
 }
 
 /// Returns the lesson as an ordinary scenario, including the steps after `ask`.
@@ -40,12 +40,12 @@ pub fn ground(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
 /// Returns an error if the file is not a valid scenario.
 pub fn demonstration(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
     let mut file = parse(name, bytes, &[])?;
-    end_lesson(&mut file);
-    written(&file)
+    strip_lesson(&mut file);
+    to_toml(&file)
 }
 
 /// Removes the `[lesson]` table and the `ask` step.
-fn end_lesson(file: &mut ScenarioFile) {
+fn strip_lesson(file: &mut ScenarioFile) {
     file.lesson = None;
     file.script.value.steps.retain(|step| !is_question(step));
 }
@@ -60,10 +60,10 @@ pub fn line(text: &str) -> Located<ScriptStep> {
 }
 
 /// Serialises a modified scenario back to TOML.
-pub fn written(file: &ScenarioFile) -> Result<String, Box<Rejected>> {
+pub fn to_toml(file: &ScenarioFile) -> Result<String, Box<Rejected>> {
     file.to_toml().or_else(|error| {
-        let mistake = Diagnostic::new(error.to_string(), 0..0, "");
-        reject(Source::new("lesson", ""), vec![mistake])
+        let diagnostic = Diagnostic::new(error.to_string(), 0..0, "");
+        reject(Source::new("lesson", ""), vec![diagnostic])
     })
 }
 
@@ -98,10 +98,10 @@ steps = [
 "#;
 
     #[test]
-    fn the_ground_is_what_stands_before_the_question() {
-        let ground = ground("lesson", LESSON.as_bytes()).unwrap();
-        assert!(ground.contains("cluster-node-timeout = 2000"), "{ground}");
-        assert!(!ground.contains("lesson"), "{ground}");
-        assert!(ground.ends_with("steps = [\n  \"wait 5s..6s\",\n  \"wait 1m\",\n]\n"), "{ground}");
+    fn starting_scenario_ends_before_the_question() {
+        let scenario = starting_scenario("lesson", LESSON.as_bytes()).unwrap();
+        assert!(scenario.contains("cluster-node-timeout = 2000"), "{scenario}");
+        assert!(!scenario.contains("lesson"), "{scenario}");
+        assert!(scenario.ends_with("steps = [\n  \"wait 5s..6s\",\n  \"wait 1m\",\n]\n"), "{scenario}");
     }
 }

@@ -2,24 +2,24 @@
 
 use std::fmt;
 
-use crate::runner::told;
+use crate::runner::describe_violation;
 use sim_engine::invariants::{Invariant, Report};
 use sim_scenario::plan::Plan;
 
 /// Lists the violations of a run, with their times and nodes, and the invariants that were never
 /// exercised.
 #[derive(Debug)]
-pub struct BreachReport<'a> {
+pub struct ViolationReport<'a> {
     pub report: &'a Report,
     pub plan: &'a Plan,
 }
 
-impl fmt::Display for BreachReport<'_> {
+impl fmt::Display for ViolationReport<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let BreachReport { report, plan } = self;
-        for breach in report.breaches() {
-            writeln!(f, "{} is violated {}", breach.invariant, told(breach, plan))?;
-            writeln!(f, "    invariant: {}", breach.invariant.sentence())?;
+        let ViolationReport { report, plan } = self;
+        for violation in report.violations() {
+            writeln!(f, "{} is violated {}", violation.invariant, describe_violation(violation, plan))?;
+            writeln!(f, "    invariant: {}", violation.invariant.description())?;
         }
         if report.is_clean() {
             writeln!(f, "no invariant was violated")?;

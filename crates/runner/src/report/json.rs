@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::report::stats::fingerprint;
 use crate::report::workload_json::{self, LostWrite, WorkloadRecord};
 use crate::report::{keep_error, write_json_line};
-use crate::runner::record::{Channel, Job, Record, Sink, Summary, What};
+use crate::runner::record::{Channel, Job, Record, Sink, Summary, RecordEvent};
 use sim_engine::world::Stats;
 use sim_node::wire::packet::MessageType;
 use sim_scenario::plan::Plan;
@@ -163,15 +163,15 @@ fn is_false(flag: &bool) -> bool {
     !*flag
 }
 
-fn kind<'a>(what: &'a What, plan: &'a Plan) -> RecordKind<'a> {
+fn kind<'a>(what: &'a RecordEvent, plan: &'a Plan) -> RecordKind<'a> {
     match what {
-        What::Begin { title, seed, nodes, .. } => {
+        RecordEvent::Begin { title, seed, nodes, .. } => {
             let seed = seed.0;
             RecordKind::Begin { title, seed, seed_text: seed.to_string(), nodes: *nodes }
         }
-        What::Note(text) => RecordKind::Note { text },
-        What::Command(text) => RecordKind::Command { text },
-        What::Output(job, channel, text) => RecordKind::Output {
+        RecordEvent::Note(text) => RecordKind::Note { text },
+        RecordEvent::Command(text) => RecordKind::Command { text },
+        RecordEvent::Output(job, channel, text) => RecordKind::Output {
             channel: match channel {
                 Channel::Stdout => "stdout",
                 Channel::Stderr => "stderr",
@@ -179,14 +179,14 @@ fn kind<'a>(what: &'a What, plan: &'a Plan) -> RecordKind<'a> {
             text,
             background: *job != Job::Foreground,
         },
-        What::Typed(text) => RecordKind::Typed { text },
-        What::Exited(job, code) => {
+        RecordEvent::Typed(text) => RecordKind::Typed { text },
+        RecordEvent::Exited(job, code) => {
             RecordKind::Exited { code: *code, background: *job != Job::Foreground }
         }
-        What::Aborted { requests, last } => RecordKind::Aborted { requests: *requests, last },
-        What::Step(text, took) => RecordKind::Step { text, took_us: took.time.as_micros() },
-        What::Met(text) => RecordKind::Met { text },
-        What::Log { line, .. } => RecordKind::Log(LogRecord {
+        RecordEvent::Aborted { requests, last } => RecordKind::Aborted { requests: *requests, last },
+        RecordEvent::Step(text, took) => RecordKind::Step { text, took_us: took.time.as_micros() },
+        RecordEvent::Met(text) => RecordKind::Met { text },
+        RecordEvent::Log { line, .. } => RecordKind::Log(LogRecord {
             node: plan.name(line.node),
             pid: line.pid,
             role: line.role.letter(),
@@ -194,24 +194,24 @@ fn kind<'a>(what: &'a What, plan: &'a Plan) -> RecordKind<'a> {
             level: line.level.mark(),
             text: &line.text,
         }),
-        What::Lost(lost) => RecordKind::LostWrite(workload_json::lost(lost, plan)),
-        What::Workload(outcome) => {
+        RecordEvent::Lost(lost) => RecordKind::LostWrite(workload_json::lost(lost, plan)),
+        RecordEvent::Workload(outcome) => {
             RecordKind::Workload(Box::new(workload_json::outcome(&outcome.summary, plan)))
         }
-        What::End(summary) => RecordKind::End(end(summary, plan)),
+        RecordEvent::End(summary) => RecordKind::End(end(summary, plan)),
     }
 }
 
 fn end<'a>(summary: &'a Summary, plan: &'a Plan) -> EndRecord<'a> {
     let failure = summary.failure.as_ref().map(|failure| {
-        let place = plan.source.place(failure.span.start);
+        let location = plan.source.location(failure.span.start);
         FailureRecord {
             message: &failure.message,
             label: &failure.label,
             hint: failure.hint.as_deref(),
-            file: place.name,
-            line: place.line,
-            column: place.column,
+            file: location.name,
+            line: location.line,
+            column: location.column,
         }
     });
     EndRecord {

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use anstyle::Style;
 
 use crate::report::width::Width;
-use crate::runner::record::{Record, Sink, What};
+use crate::runner::record::{Record, Sink, RecordEvent};
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::QuizQuestion;
 use sim_scenario::step::Step;
@@ -15,12 +15,12 @@ use sim_scenario::visible::Visible;
 const HEADING: Style = Style::new().bold();
 
 /// Writes word-wrapped lesson text.
-pub struct Sheet<'a> {
+pub struct LessonWriter<'a> {
     pub out: &'a mut dyn Write,
     pub width: Width,
 }
 
-impl Sheet<'_> {
+impl LessonWriter<'_> {
     /// Writes a heading, preceded by a blank line.
     pub fn heading(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.out)?;
@@ -69,17 +69,17 @@ impl<S: Sink> Sink for LearnerView<'_, S> {
     }
 }
 
-fn is_shown(plan: &Plan, what: &What) -> bool {
+fn is_shown(plan: &Plan, what: &RecordEvent) -> bool {
     let stops = |name: &str| {
         plan.steps.iter().any(|step| matches!(&step.step, Step::StopWorkload(it) if it == name))
     };
     match what {
-        What::Begin { .. } => false,
-        What::Note(text) => {
+        RecordEvent::Begin { .. } => false,
+        RecordEvent::Note(text) => {
             !plan.lesson.iter().any(|lesson| lesson.predict.lines().any(|line| line == *text))
         }
-        What::Step(text, _) => text.strip_prefix("stop workload ").is_none_or(stops),
-        What::Workload(outcome) => stops(&outcome.summary.name),
+        RecordEvent::Step(text, _) => text.strip_prefix("stop workload ").is_none_or(stops),
+        RecordEvent::Workload(outcome) => stops(&outcome.summary.name),
         _ => true,
     }
 }

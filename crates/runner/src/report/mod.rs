@@ -23,7 +23,7 @@ use serde::Serialize;
 use serde_json::Serializer;
 use serde_json::ser::Formatter;
 
-use sim_scenario::visible::first_obeyed;
+use sim_scenario::visible::first_control;
 
 /// Stores an I/O error in `kept` and stops the run.
 fn keep_error(result: io::Result<()>, kept: &mut Option<io::Error>) -> ControlFlow<()> {
@@ -47,7 +47,7 @@ pub fn write_json(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io
             fragment: &str,
         ) -> io::Result<()> {
             let mut rest = fragment;
-            while let Some((at, c)) = first_obeyed(rest) {
+            while let Some((at, c)) = first_control(rest) {
                 write!(out, "{}\\u{:04x}", &rest[..at], u32::from(c))?;
                 rest = &rest[at + c.len_utf8()..];
             }
@@ -67,7 +67,7 @@ pub fn write_json_line(out: &mut (impl Write + ?Sized), value: &impl Serialize) 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn json_has_every_character_and_nothing_that_a_terminal_obeys() {
+    fn json_escapes_terminal_controls_and_round_trips() {
         let text = "\u{1b}[31m \u{9b}31m \u{7f} \u{202e} Größe\r\n";
         let mut out = Vec::new();
         super::write_json(&mut out, &text).unwrap();

@@ -5,7 +5,7 @@
 use std::ops::ControlFlow;
 
 use crate::report::transcript::Transcript;
-use crate::runner::record::{Channel, Job, Record, Sink, Summary, What};
+use crate::runner::record::{Channel, Job, Record, Sink, Summary, RecordEvent};
 use crate::runner::{self, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::located::Located;
@@ -120,7 +120,7 @@ impl<'p, S: Sink> Selection<'p, S> {
     }
 
     fn output(&mut self, like: &Record, text: String) -> ControlFlow<()> {
-        let what = What::Output(Job::Foreground, Channel::Stdout, text);
+        let what = RecordEvent::Output(Job::Foreground, Channel::Stdout, text);
         self.sink.record(&Record { at: like.at, wall: like.wall, what })
     }
 
@@ -158,7 +158,7 @@ impl<S: Sink> Sink for Selection<'_, S> {
             return self.sink.record(record);
         }
         let is_kept = match &record.what {
-            What::Command(line) => {
+            RecordEvent::Command(line) => {
                 self.is_selected = self.selects(line);
                 self.note_background();
                 self.is_running_selected = line.contains("redis-cli").then_some(self.is_selected);
@@ -169,26 +169,26 @@ impl<S: Sink> Sink for Selection<'_, S> {
                 });
                 self.is_selected
             }
-            What::Step(line, _) => {
+            RecordEvent::Step(line, _) => {
                 self.is_selected = self.selects(line);
                 // A delayed redis-cli is reported as a step, not as a command.
                 self.is_delayed_selected |= self.is_selected && line.contains("redis-cli");
                 self.is_selected
             }
-            What::Typed(line) => return self.typed(record, line),
-            What::Output(Job::Foreground, _, text) => return self.printed(record, text),
-            What::Output(Job::Background, ..) => {
+            RecordEvent::Typed(line) => return self.typed(record, line),
+            RecordEvent::Output(Job::Foreground, _, text) => return self.printed(record, text),
+            RecordEvent::Output(Job::Background, ..) => {
                 self.note_background();
                 self.is_background_selected
             }
-            What::Output(Job::Beside(_), ..) => self.is_delayed_selected,
-            What::Exited(Job::Foreground, _) | What::Aborted { .. } => {
+            RecordEvent::Output(Job::Beside(_), ..) => self.is_delayed_selected,
+            RecordEvent::Exited(Job::Foreground, _) | RecordEvent::Aborted { .. } => {
                 self.is_running_selected = None;
                 self.is_selected
             }
-            What::Log { .. } | What::Workload(_) => self.is_selected,
-            What::Exited(..) | What::Lost(_) | What::Met(_) | What::End(_) => true,
-            What::Begin { .. } | What::Note(_) => false,
+            RecordEvent::Log { .. } | RecordEvent::Workload(_) => self.is_selected,
+            RecordEvent::Exited(..) | RecordEvent::Lost(_) | RecordEvent::Met(_) | RecordEvent::End(_) => true,
+            RecordEvent::Begin { .. } | RecordEvent::Note(_) => false,
         };
         if is_kept { self.sink.record(record) } else { ControlFlow::Continue(()) }
     }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::runner::record::Summary;
-use crate::story::telling::count;
+use crate::story::narration::count;
 
 /// A human-readable table of a run's counters and speed.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn seconds_have_three_digits_behind_the_point() {
+    fn seconds_have_three_decimals() {
         assert_eq!(seconds(3_600_001_999), "3,600.001 s");
     }
 }

@@ -13,7 +13,7 @@ use anstyle::Style;
 
 use crate::report::width::Width;
 use crate::report::{keep_error, workload};
-use crate::runner::record::{Job, Record, Sink, Took, What};
+use crate::runner::record::{Job, Record, Sink, StepDuration, RecordEvent};
 use sim_scenario::units::human;
 use sim_scenario::visible::Visible;
 use sim_store::text::log::LogDate;
@@ -21,7 +21,7 @@ use sim_store::time::{Span, Wall};
 
 const COMMAND: Style = Style::new().bold();
 const COMMENT: Style = Style::new().dimmed();
-const MARK: &str = "# ";
+const COMMENT_PREFIX: &str = "# ";
 
 /// A sink that prints a run as a terminal session.
 #[derive(Debug)]
@@ -73,19 +73,19 @@ impl<W: Write> Transcript<W> {
 
     fn print(&mut self, record: &Record) -> io::Result<()> {
         match &record.what {
-            What::Begin { title, servers, seed, .. } => {
+            RecordEvent::Begin { title, servers, seed, .. } => {
                 if !title.is_empty() {
                     self.comment(title, Last::Line)?;
                 }
                 self.comment(&format!("{servers}, seed {}", seed.0), Last::Line)
             }
-            What::Note(text) => {
+            RecordEvent::Note(text) => {
                 if self.last != Last::Note {
                     self.end_block()?;
                 }
                 self.comment(text, Last::Note)
             }
-            What::Command(text) => {
+            RecordEvent::Command(text) => {
                 if self.last != Last::Note {
                     self.end_block()?;
                 }
@@ -93,23 +93,23 @@ impl<W: Write> Transcript<W> {
                 self.last = Last::Typed;
                 Ok(())
             }
-            What::Output(Job::Foreground, _, text) => self.raw(text, Last::Line),
-            What::Output(Job::Background | Job::Beside(_), _, text) => {
+            RecordEvent::Output(Job::Foreground, _, text) => self.raw(text, Last::Line),
+            RecordEvent::Output(Job::Background | Job::Beside(_), _, text) => {
                 // Separate background output from the unrelated command or step above it.
                 if !matches!(self.last, Last::Typed | Last::Background | Last::Open) {
                     self.end_block()?;
                 }
                 self.raw(text, Last::Background)
             }
-            What::Typed(text) => self.raw(&format!("{text}\n"), Last::Typed),
-            What::Exited(..) => self.end_line(),
-            What::Aborted { requests, last } => {
+            RecordEvent::Typed(text) => self.raw(&format!("{text}\n"), Last::Typed),
+            RecordEvent::Exited(..) => self.end_line(),
+            RecordEvent::Aborted { requests, last } => {
                 self.end_line()?;
                 let time = time_of_day(record.wall);
                 let text = format!("aborted after request {requests}: {last}");
                 self.hanging(&format!("{time} "), &text, Last::Line)
             }
-            What::Step(text, took) => {
+            RecordEvent::Step(text, took) => {
                 let time = time_of_day(record.wall);
                 if !matches!(self.last, Last::Note | Last::Step) {
                     self.end_block()?;
@@ -117,7 +117,7 @@ impl<W: Write> Transcript<W> {
                 let text = format!("{text}{}", parenthesis(took));
                 self.hanging(&format!("{time} "), &text, Last::Step)
             }
-            What::Log { line, node } => {
+            RecordEvent::Log { line, node } => {
                 self.end_line()?;
                 if let Some(node) = node {
                     write!(self.out, "{node} | ")?;
@@ -126,13 +126,13 @@ impl<W: Write> Transcript<W> {
                 self.last = Last::Line;
                 Ok(())
             }
-            What::Workload(outcome) => {
+            RecordEvent::Workload(outcome) => {
                 for line in workload::lines(outcome) {
                     self.hanging("  ", &line, Last::Step)?;
                 }
                 Ok(())
             }
-            What::Lost(_) | What::Met(_) | What::End(_) => Ok(()),
+            RecordEvent::Lost(_) | RecordEvent::Met(_) | RecordEvent::End(_) => Ok(()),
         }
     }
 
@@ -144,12 +144,12 @@ impl<W: Write> Transcript<W> {
     fn hanging(&mut self, before: &str, text: &str, kind: Last) -> io::Result<()> {
         let text = Visible(text).to_string();
         let lines = match self.width {
-            Some(width) => width.behind(MARK.len() + before.len()).lines(&text),
+            Some(width) => width.minus(COMMENT_PREFIX.len() + before.len()).lines(&text),
             None => vec![text],
         };
         let blank = " ".repeat(before.len());
         for (line, before) in lines.iter().zip(iter::once(before).chain(iter::repeat(&*blank))) {
-            let line = format!("{MARK}{before}{line}");
+            let line = format!("{COMMENT_PREFIX}{before}{line}");
             writeln!(self.out, "{COMMENT}{}{COMMENT:#}", line.trim_end())?;
         }
         self.last = kind;
@@ -197,7 +197,7 @@ fn time_of_day(wall: Wall) -> String {
 
 /// Formats a step's suffix, such as ` (3.157s)` or ` (already true)`. It is empty for instantaneous
 /// steps.
-fn parenthesis(took: &Took) -> String {
+fn parenthesis(took: &StepDuration) -> String {
     match &took.already {
         Some(already) => format!(" ({already})"),
         None if took.time == Span::ZERO => String::new(),

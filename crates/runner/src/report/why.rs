@@ -62,7 +62,7 @@ impl PromptsReport<'_> {
         let width = self.prompts.iter().map(|prompt| prompt.what.chars().count()).max();
         let width = width.unwrap_or(0).min(WHAT_MAX);
         for Prompt { at, what, question } in self.prompts {
-            let (at, what) = (seconds(*at, self.zero), Visible(&capital(what)).to_string());
+            let (at, what) = (seconds(*at, self.zero), Visible(&capitalise(what)).to_string());
             writeln!(out, "{at:>7}  {what:width$}  \"{}\"", Visible(question))?;
         }
         let first = Visible(&self.prompts[0].question).to_string();
@@ -91,11 +91,11 @@ struct ReasonRecord<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     to_us: Option<u64>,
     zero_us: u64,
-    reasons: Vec<TurnRecord>,
+    reasons: Vec<CauseRecord>,
 }
 
 #[derive(Serialize)]
-struct TurnRecord {
+struct CauseRecord {
     at_us: u64,
     until_us: u64,
     text: String,
@@ -104,7 +104,7 @@ struct TurnRecord {
 
 /// Capitalises a sentence if it starts with an ordinary word. Node names and commands are left
 /// unchanged.
-fn capital(text: &str) -> String {
+fn capitalise(text: &str) -> String {
     const WORDS: [&str; 17] = [
         "the",
         "all",
@@ -150,9 +150,9 @@ impl WhyReport<'_> {
             }
             None => String::new(),
         };
-        let notes = self.answer.notes.iter().map(|note| format!(" {}.", capital(note)));
+        let notes = self.answer.notes.iter().map(|note| format!(" {}.", capitalise(note)));
         let notes: String = notes.collect();
-        format!("{}{notes}", capital(&format!("{claim}{when}{because}.")))
+        format!("{}{notes}", capitalise(&format!("{claim}{when}{because}.")))
     }
 
     /// Writes the answer as text, 80 columns wide.
@@ -168,7 +168,7 @@ impl WhyReport<'_> {
         }
         for reason in &self.answer.reasons {
             let text = Visible(&self.line(reason)).to_string();
-            for (at, part) in width.behind(INDENT).lines(&text).into_iter().enumerate() {
+            for (at, part) in width.minus(INDENT).lines(&text).into_iter().enumerate() {
                 let time = match at {
                     0 => seconds(reason.at, self.answer.zero),
                     _ => String::new(),
@@ -185,12 +185,12 @@ impl WhyReport<'_> {
             false => String::new(),
         };
         let end = if reason.text.starts_with("redis-cli") { "" } else { "." };
-        capital(&format!("{}{by}{end}", reason.text))
+        capitalise(&format!("{}{by}{end}", reason.text))
     }
 
     /// Writes the answer as one line of JSON.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
-        let turn = |reason: &Reason| TurnRecord {
+        let to_record = |reason: &Reason| CauseRecord {
             at_us: reason.at.0,
             until_us: reason.until.0,
             text: reason.text.clone(),
@@ -204,7 +204,7 @@ impl WhyReport<'_> {
             from_us: self.answer.from.map(|at| at.0),
             to_us: self.answer.to.map(|at| at.0),
             zero_us: self.answer.zero.0,
-            reasons: self.answer.reasons.iter().map(turn).collect(),
+            reasons: self.answer.reasons.iter().map(to_record).collect(),
         };
         write_json_line(out, &line)
     }

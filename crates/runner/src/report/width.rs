@@ -36,14 +36,14 @@ impl Width {
 
     /// Returns the width that remains after an indent of `columns`.
     #[must_use]
-    pub fn behind(self, columns: usize) -> Width {
+    pub fn minus(self, columns: usize) -> Width {
         Width(self.0.saturating_sub(columns))
     }
 
     /// Wraps text at spaces. A word that is wider than a line is not split.
     #[must_use]
     pub fn lines(self, text: &str) -> Vec<String> {
-        self.broken(text, "", "")
+        self.wrap(text, "", "")
     }
 
     /// Wraps text and terminates each line with a newline.
@@ -57,7 +57,7 @@ impl Width {
     #[must_use]
     pub fn hanging(self, before: &str, text: &str) -> String {
         let indent = " ".repeat(textwrap::core::display_width(before));
-        self.broken(text, before, &indent).iter().map(|line| format!("{line}\n")).collect()
+        self.wrap(text, before, &indent).iter().map(|line| format!("{line}\n")).collect()
     }
 
     /// Joins items with two spaces and wraps the result without splitting any item.
@@ -68,7 +68,7 @@ impl Width {
         self.paragraph(&items.join("  ")).replace(BLANK, " ")
     }
 
-    fn broken(self, text: &str, first: &str, others: &str) -> Vec<String> {
+    fn wrap(self, text: &str, first: &str, others: &str) -> Vec<String> {
         let options = Options::new(self.0)
             .break_words(false)
             .word_separator(WordSeparator::AsciiSpace)
@@ -92,18 +92,18 @@ mod tests {
     }
 
     #[test]
-    fn a_text_hangs_behind_what_is_before_it() {
+    fn hanging_indent_matches_the_prefix() {
         assert_eq!(Width(9).hanging("- ", "one two three"), "- one two\n  three\n");
         assert_eq!(Width(9).paragraph("one two three"), "one two\nthree\n");
     }
 
     #[test]
-    fn items_are_whole() {
+    fn items_are_not_split() {
         assert_eq!(Width(14).items(["M master", "F failed", "x"]), "M master\nF failed  x\n");
     }
 
     #[test]
-    fn a_terminal_is_used_as_far_as_its_lines_can_be_read() {
+    fn terminal_width_is_clamped() {
         let columns = [20, 72, 300].map(|columns| Width::of_terminal(columns).columns());
         assert_eq!(columns, [40, 72, 100]);
     }

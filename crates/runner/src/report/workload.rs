@@ -3,7 +3,7 @@
 use crate::runner::record::Outcome;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Cause, Event, Figure, Summary};
-use sim_scenario::units::{human, several};
+use sim_scenario::units::{human, plural};
 use sim_store::time::Span;
 
 /// The maximum number of loss events or outages to list individually.
@@ -12,7 +12,7 @@ const LISTED_MAX: usize = 12;
 /// Returns the lines of the summary.
 pub(super) fn lines(outcome: &Outcome) -> Vec<String> {
     let summary = &outcome.summary;
-    let mut lines = vec![begun(summary)];
+    let mut lines = vec![writes_line(summary)];
     lines.extend(refused(summary));
     lines.extend(unanswered(summary));
     lines.push(format!(
@@ -46,7 +46,7 @@ fn some(count: u64, what: &str) -> String {
     if count == 0 { String::new() } else { format!(", {count} {what}") }
 }
 
-fn begun(summary: &Summary) -> String {
+fn writes_line(summary: &Summary) -> String {
     format!("{} writes{}", summary.writes, some(summary.redirections, "redirections followed"))
 }
 
@@ -80,7 +80,7 @@ fn losses(outcome: &Outcome) -> Vec<String> {
     let rest = events.get(LISTED_MAX..).unwrap_or_default();
     if !rest.is_empty() {
         let lost: u64 = rest.iter().map(|event| event.lost).sum();
-        lines.push(format!("{lost} lost by {}", several(rest.len(), "other event")));
+        lines.push(format!("{lost} lost by {}", plural(rest.len(), "other event")));
     }
     lines
 }
@@ -118,7 +118,7 @@ fn outages(summary: &Summary) -> Vec<String> {
     let seconds = summary.slot_seconds();
     let mut lines = vec![format!(
         "{}, the longest {longest}: {seconds} slot-seconds without a write",
-        several(outages.len(), "outage")
+        plural(outages.len(), "outage")
     )];
     for outage in outages.iter().take(LISTED_MAX).filter(|_| outages.len() <= LISTED_MAX) {
         let lasted = human(outage.to.since(outage.from));

@@ -19,13 +19,13 @@ pub(super) struct LostWrite {
     #[serde(skip_serializing_if = "Option::is_none")]
     acknowledged_by: Option<String>,
     #[serde(flatten)]
-    cause: Why,
+    cause: LossCauseRecord,
     event: usize,
 }
 
 /// The cause of a loss.
 #[derive(Serialize)]
-struct Why {
+struct LossCauseRecord {
     cause: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     master: Option<String>,
@@ -48,15 +48,15 @@ pub(super) struct WorkloadRecord {
     failed_reads: u64,
     redirections: u64,
     refreshes: u64,
-    events: Vec<Happened>,
-    outages: Vec<Out>,
+    events: Vec<LossEventRecord>,
+    outages: Vec<WriteOutageRecord>,
 }
 
 #[derive(Serialize)]
-struct Happened {
+struct LossEventRecord {
     happened_at_us: u64,
     #[serde(flatten)]
-    cause: Why,
+    cause: LossCauseRecord,
     lost: u64,
     /// For a merge, whether the old master has dropped its data.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -64,7 +64,7 @@ struct Happened {
 }
 
 #[derive(Serialize)]
-struct Out {
+struct WriteOutageRecord {
     first_slot: u16,
     last_slot: u16,
     from_us: u64,
@@ -85,26 +85,26 @@ pub(super) fn lost((workload, loss, cause): &(String, Loss, Cause), plan: &Plan)
     }
 }
 
-fn why(cause: Cause, plan: &Plan) -> Why {
+fn why(cause: Cause, plan: &Plan) -> LossCauseRecord {
     let name = |node: NodeNo| Some(plan.name(node));
     let word = cause.word();
-    let none = Why { cause: word, master: None, heir: None, epoch: None, node: None };
+    let none = LossCauseRecord { cause: word, master: None, heir: None, epoch: None, node: None };
     match cause {
         Cause::Failover { heir, master, epoch } => {
-            Why { master: master.and_then(name), heir: name(heir), epoch: Some(epoch), ..none }
+            LossCauseRecord { master: master.and_then(name), heir: name(heir), epoch: Some(epoch), ..none }
         }
         Cause::Merge { master, heir, epoch, .. } => {
-            Why { master: name(master), heir: name(heir), epoch: Some(epoch), ..none }
+            LossCauseRecord { master: name(master), heir: name(heir), epoch: Some(epoch), ..none }
         }
         Cause::Restart(node) | Cause::Flush(node) | Cause::Unseen(node) => {
-            Why { node: name(node), ..none }
+            LossCauseRecord { node: name(node), ..none }
         }
     }
 }
 
 /// Builds the summary record of a workload.
 pub(super) fn outcome(summary: &Summary, plan: &Plan) -> WorkloadRecord {
-    let happened = |event: &Event| Happened {
+    let happened = |event: &Event| LossEventRecord {
         happened_at_us: event.at.0,
         cause: why(event.cause, plan),
         lost: event.lost,
@@ -113,7 +113,7 @@ pub(super) fn outcome(summary: &Summary, plan: &Plan) -> WorkloadRecord {
             _ => None,
         },
     };
-    let outages = summary.outages.iter().map(|outage| Out {
+    let outages = summary.outages.iter().map(|outage| WriteOutageRecord {
         first_slot: outage.first,
         last_slot: outage.last,
         from_us: outage.from.0,

@@ -16,19 +16,19 @@ mod tests;
 
 use std::ops::ControlFlow;
 
-pub(crate) use crate::runner::simulator::told;
+pub(crate) use crate::runner::simulator::describe_violation;
 pub use crate::runner::simulator::view::WorldView;
 
 use crate::runner::interpreter::WatchedCondition;
 use crate::runner::record::{Ending, Silence, Sink, Summary};
-use crate::runner::simulator::{Runner, Suspended, ask};
+use crate::runner::simulator::{Runner, Suspended, query};
 use sim_engine::invariants::Report;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
 use sim_engine::world::{Observer, World};
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::inquiry::Inquiry;
+use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
@@ -103,7 +103,7 @@ pub fn run_watched(
 }
 
 /// Runs a plan like [`run_watched`]. If the pacer cancels the run, it ends with
-/// [`Ending::Unheard`].
+/// [`Ending::Cancelled`].
 pub(crate) fn run_paced(
     plan: &Plan,
     options: &Options,
@@ -122,8 +122,8 @@ pub(crate) fn run_paced(
 }
 
 /// Runs a plan until `is_enough` accepts the violations found so far. The run then ends with
-/// [`Ending::Unheard`].
-pub fn run_until_broken(
+/// [`Ending::Cancelled`].
+pub fn run_until_violation(
     plan: &Plan,
     options: &Options,
     late_seed: Option<LateSeed>,
@@ -147,9 +147,9 @@ pub fn holds(plan: &Plan, condition: &Condition, output: &str, world: &World) ->
 /// Returns true if an inquiry would get the expected reply within one second. The command is sent
 /// in a copy of the world.
 #[must_use]
-pub fn would_answer(plan: &Plan, inquiry: &Inquiry, world: &World) -> bool {
+pub fn would_answer(plan: &Plan, inquiry: &ClientQuery, world: &World) -> bool {
     let within = world.now() + Span::secs(1);
-    let verdict = ask::in_copy(plan, plan.header.seed, inquiry, world.clone(), Some(within), None);
+    let verdict = query::in_copy(plan, plan.header.seed, inquiry, world.clone(), Some(within), None);
     matches!(verdict, Ok(Some(Ok(()))))
 }
 
@@ -161,7 +161,7 @@ pub enum Halt {
     /// The run reached its time limit or its requested stop time.
     TimeUp,
     /// The sink, the pacer or the backend has cancelled the run.
-    Unheard,
+    Cancelled,
 }
 
 /// The result of an operation that can end the run.

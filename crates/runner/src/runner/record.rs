@@ -59,12 +59,12 @@ pub struct Record {
     /// The simulated wall-clock time, without any node's clock skew.
     pub wall: Wall,
     /// The event.
-    pub what: What,
+    pub what: RecordEvent,
 }
 
 /// The payload of a [`Record`].
 #[derive(Debug, Clone)]
-pub enum What {
+pub enum RecordEvent {
     /// The start of the run.
     Begin {
         /// The scenario's title.
@@ -92,7 +92,7 @@ pub enum What {
         last: String,
     },
     /// A step other than a command has completed.
-    Step(String, Took),
+    Step(String, StepDuration),
     /// An expectation was met.
     Met(String),
     /// A lost acknowledged write, with the workload's name and the cause.
@@ -111,15 +111,15 @@ pub enum What {
 
 /// The duration of a step.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Took {
+pub struct StepDuration {
     pub time: Span,
     /// An explanation if the step took no time, for example because its condition already held.
     pub already: Option<String>,
 }
 
-impl From<Span> for Took {
-    fn from(time: Span) -> Took {
-        Took { time, already: None }
+impl From<Span> for StepDuration {
+    fn from(time: Span) -> StepDuration {
+        StepDuration { time, already: None }
     }
 }
 

@@ -13,21 +13,21 @@ use crate::runner::record::{Silence, Sink};
 use crate::runner::{Halt, Options, Runner, Suspended};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::stage::Stage;
-use sim_engine::stage::external::{ClientAct, ExternalAct, RecordedAct};
-use sim_engine::world::remote::{RemoteAct, RemoteEvent, RemoteLink};
+use sim_engine::stage::external::{ClientAction, ExternalAction, RecordedAction};
+use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
 use sim_engine::world::{ClientEvent, ProcessStatus};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
-use sim_scenario::plan::{Added, Plan, ScriptBuilder, recording};
+use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder, recording};
 use sim_scenario::step::{Command, ProcessAction, Step};
 use sim_store::id::NodeId;
 use sim_store::time::{Span, Time};
 
 /// The maximum length of a session, which equals the maximum time limit of a scenario.
-const LONGEST: Span = Span::secs(8_760 * 3_600);
+const MAX_DURATION: Span = Span::secs(8_760 * 3_600);
 /// The time limit of a scenario that does not set one.
-const USUAL_LIMIT: Span = Span::secs(3_600);
+const DEFAULT_LIMIT: Span = Span::secs(3_600);
 /// The maximum size of the recording of external clients. A larger recording is discarded.
 const RECORDED_BYTES_MAX: usize = 64 << 20;
 
@@ -38,7 +38,7 @@ type Load<'a> = &'a dyn Fn(&str) -> Result<Plan, Box<Rejected>>;
 pub struct LiveSession<'a> {
     load: Load<'a>,
     /// The scenario that the session started with.
-    above: ScenarioFile,
+    base: ScenarioFile,
     /// The plan that the next step is appended to. It keeps only the earlier steps that later ones
     /// depend on.
     context: Plan,
@@ -137,8 +137,8 @@ impl<'a> LiveSession<'a> {
         let options = Options { without_logs: true, ..Options::default() };
         let mut silence = Silence;
         let mut runner = Runner::new(&plan, &options, &mut silence);
-        let outcome = runner.go_through_script().and_then(|()| {
-            runner.script.horizon = Time::ZERO + LONGEST;
+        let outcome = runner.start_and_run_script().and_then(|()| {
+            runner.script.horizon = Time::ZERO + MAX_DURATION;
             match plan.recording.last() {
                 Some(last) => runner.pass_until(last.at.max(runner.stage.now())),
                 None => Ok(()),
@@ -153,17 +153,17 @@ impl<'a> LiveSession<'a> {
         if let Some(why) = rejected {
             return Err(Box::new(Rejected { source: plan.source, diagnostics: vec![why] }));
         }
-        let number = plan.steps.iter().filter(|step| !step.step.is_question()).count() as u64;
-        let client = |act: &RecordedAct| match act.act {
-            ExternalAct::Client(client, _) => Some(client + 1),
-            ExternalAct::Server(..) => None,
+        let number = plan.steps.iter().filter(|step| !step.step.is_assertion()).count() as u64;
+        let client = |act: &RecordedAction| match act.act {
+            ExternalAction::Client(client, _) => Some(client + 1),
+            ExternalAction::Server(..) => None,
         };
         let next_client = plan.recording.iter().filter_map(client).max().unwrap_or(1);
         let mut context = load(&text(&lenient(&above)))?;
         context.steps.retain(|step| is_context(&step.step));
         Ok(LiveSession {
             load,
-            above,
+            base: above,
             context,
             plan,
             run,
@@ -238,14 +238,14 @@ impl<'a> LiveSession<'a> {
 
     /// Returns the stage if it can advance without a runner, because no timer or redis-cli is
     /// pending.
-    fn stage_alone(&mut self) -> Option<&mut Stage> {
+    fn idle_stage(&mut self) -> Option<&mut Stage> {
         let run = self.run.as_mut()?;
         run.is_idle().then_some(&mut run.stage)
     }
 
     /// Advances virtual time to `until`.
     pub fn pass(&mut self, until: Time) {
-        if let Some(stage) = self.stage_alone() {
+        if let Some(stage) = self.idle_stage() {
             // No event budget is set, so this cannot fail.
             let _ = stage.run_until(until);
             return;
@@ -255,24 +255,24 @@ impl<'a> LiveSession<'a> {
     }
 
     /// Advances time until an external client receives an event, or until `until`.
-    pub fn pass_until_heard(&mut self, until: Time) {
-        self.pass_until_heard_often(1, until);
+    pub fn advance_until_client_event(&mut self, until: Time) {
+        self.advance_until_client_events(1, until);
     }
 
     /// Advances time until `times` events are queued for external clients, or until `until`.
-    pub fn pass_until_heard_often(&mut self, times: usize, until: Time) {
-        if let Some(stage) = self.stage_alone() {
+    pub fn advance_until_client_events(&mut self, times: usize, until: Time) {
+        if let Some(stage) = self.idle_stage() {
             // No event budget is set, so this cannot fail.
-            let _ = stage.run_until_heard(times, until);
+            let _ = stage.run_until_external_events(times, until);
             return;
         }
         let _ = self.with_runner(&mut Silence, |runner| {
-            runner.advance_until(until, |stage| stage.external.heard() >= times)
+            runner.advance_until(until, |stage| stage.external.event_count() >= times)
         });
     }
 
     /// Takes the next queued event for an external client.
-    pub fn heard(&mut self) -> Option<(u32, ClientEvent)> {
+    pub fn take_client_event(&mut self) -> Option<(u32, ClientEvent)> {
         self.stage_mut().external.take()
     }
 
@@ -280,13 +280,13 @@ impl<'a> LiveSession<'a> {
     pub fn listen(&mut self) {
         if let Some(run) = &mut self.run {
             run.stage.external.listen();
-            run.stage.world.hear_for_remote();
+            run.stage.world.collect_remote_events();
         }
     }
 
     /// Takes the next bus event for a real server that is part of the cluster.
-    pub fn heard_by_server(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
-        self.stage_mut().world.remote_news()
+    pub fn take_server_event(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
+        self.stage_mut().world.take_remote_event()
     }
 
     #[must_use]
@@ -302,7 +302,7 @@ impl<'a> LiveSession<'a> {
 
     /// Ensures that a step and a client never act in the same microsecond, because a scenario could
     /// not record their order.
-    fn take_turns(&mut self, actor: Actor) {
+    fn switch_actor(&mut self, actor: Actor) {
         if self.is_in_step() {
             return;
         }
@@ -318,28 +318,28 @@ impl<'a> LiveSession<'a> {
     }
 
     /// Applies an action of an external client.
-    pub fn act(&mut self, client: u32, act: ClientAct) {
-        self.take_turns(Actor::Client);
-        self.act_from_outside(ExternalAct::Client(client, act));
+    pub fn act(&mut self, client: u32, act: ClientAction) {
+        self.switch_actor(Actor::Client);
+        self.act_from_outside(ExternalAction::Client(client, act));
     }
 
     /// Applies an action of a real server on one of its bus links.
-    pub fn act_as_server(&mut self, link: RemoteLink, act: RemoteAct) {
-        self.take_turns(Actor::Client);
-        self.act_from_outside(ExternalAct::Server(link, act));
+    pub fn act_as_server(&mut self, link: RemoteLink, act: RemoteAction) {
+        self.switch_actor(Actor::Client);
+        self.act_from_outside(ExternalAction::Server(link, act));
     }
 
     /// Opens a bus link from the real server at `from` to a simulated node.
     pub fn connect_as_server(&mut self, from: SocketAddr, to: SocketAddr) -> RemoteLink {
-        self.take_turns(Actor::Client);
+        self.switch_actor(Actor::Client);
         // Run this microsecond's remaining events first, because they may open links too.
         self.pass(self.now());
         let link = self.stage().world.next_remote_link();
-        self.act_from_outside(ExternalAct::Server(link, RemoteAct::Connect(from, to)));
+        self.act_from_outside(ExternalAction::Server(link, RemoteAction::Connect(from, to)));
         link
     }
 
-    fn act_from_outside(&mut self, act: ExternalAct) {
+    fn act_from_outside(&mut self, act: ExternalAction) {
         let at = if self.is_in_step() { self.now() + Span(1) } else { self.now() };
         if let Some(recording) = &mut self.recording {
             let has_room = recording.len() + act.bytes() <= RECORDED_BYTES_MAX;
@@ -351,8 +351,8 @@ impl<'a> LiveSession<'a> {
         }
         match &mut self.run {
             // No event budget is set, so this cannot fail.
-            Some(run) => drop(run.stage.act_from_outside(act)),
-            None => self.stage_mut().external.enqueue(RecordedAct { at, act }),
+            Some(run) => drop(run.stage.apply_external(act)),
+            None => self.stage_mut().external.enqueue(RecordedAction { at, act }),
         }
     }
 
@@ -361,7 +361,7 @@ impl<'a> LiveSession<'a> {
     /// # Errors
     /// Returns an error if the text is not a valid condition.
     pub fn holds(&mut self, condition: &str) -> Result<bool, StepError> {
-        Ok(self.is_so(&self.condition(condition)?))
+        Ok(self.evaluate(&self.condition(condition)?))
     }
 
     /// Parses a condition for repeated evaluation.
@@ -377,7 +377,7 @@ impl<'a> LiveSession<'a> {
     }
 
     #[must_use]
-    pub fn is_so(&self, SessionCondition(plan): &SessionCondition) -> bool {
+    pub fn evaluate(&self, SessionCondition(plan): &SessionCondition) -> bool {
         let world = &self.stage().world;
         match plan.steps.last().map(|step| &step.step) {
             Some(Step::Expect(condition)) => super::holds(plan, condition, "", world),
@@ -389,7 +389,7 @@ impl<'a> LiveSession<'a> {
     /// Parses a step, and returns a plan that ends with it.
     fn plan_of(&self, line: &str) -> Result<Plan, StepError> {
         let mut script = ScriptBuilder::new(self.context.clone());
-        script.parse(&[Added { place: "the step", text: line }]);
+        script.parse(&[ExtraStep { place: "the step", text: line }]);
         Ok(script.finish()?)
     }
 
@@ -397,11 +397,11 @@ impl<'a> LiveSession<'a> {
     /// but was discarded for its size.
     #[must_use]
     pub fn scenario(&self, with_clients: bool) -> Option<String> {
-        let file = self.file(with_clients, |place, step| {
+        let file = self.file(with_clients, |index, step| {
             // Drop a failed expectation if the same one succeeded later, so that the replay does
             // not stop at it.
             let same = |later: &DoneStep| !later.is_unmet && later.line == step.line;
-            !step.is_unmet || !self.done[place..].iter().any(same)
+            !step.is_unmet || !self.done[index..].iter().any(same)
         });
         file.map(|file| text(&file))
     }
@@ -411,7 +411,7 @@ impl<'a> LiveSession<'a> {
     /// # Errors
     /// Returns an error if that step is invalid or if the client recording was discarded for its
     /// size.
-    pub fn again(&self, then: Option<&str>) -> Result<Plan, StepError> {
+    pub fn replay_plan(&self, then: Option<&str>) -> Result<Plan, StepError> {
         let too_long = "the recording of client traffic is too large to replay; start over with SIM RESET";
         let mut file = self
             .file(true, |_, step| !step.is_unmet)
@@ -425,27 +425,27 @@ impl<'a> LiveSession<'a> {
         with_clients: bool,
         keeps: impl Fn(usize, &DoneStep) -> bool,
     ) -> Option<ScenarioFile> {
-        let steps = self.done.iter().enumerate().filter(|(place, step)| keeps(*place, step));
+        let steps = self.done.iter().enumerate().filter(|(index, step)| keeps(*index, step));
         let steps = steps.map(|(_, step)| format!("{}{}", time_of(step.at), step.line));
         let end = match self.is_cut_short {
             true => "# the end of the session came during the last step".to_owned(),
             false => format!("{}# the end of the session", time_of(self.now())),
         };
-        let mut file = lenient(&self.above);
+        let mut file = lenient(&self.base);
         file.script.value.steps.extend(steps.chain([end]).map(script_line));
         let lasted = self.now().since(Time::ZERO);
-        let limit = format!("{}s", (lasted + USUAL_LIMIT).as_micros() / 1_000_000);
-        file.limit = (lasted > USUAL_LIMIT).then(|| Located::new(limit));
+        let limit = format!("{}s", (lasted + DEFAULT_LIMIT).as_micros() / 1_000_000);
+        file.limit = (lasted > DEFAULT_LIMIT).then(|| Located::new(limit));
         if self.is_cut_short {
             // The replay stops where the session did. A step whose length is known in advance would be rejected for
             // exceeding that limit, and runs to its end instead.
             file.limit = Some(Located::new(seconds(self.now())));
             if (self.load)(&text(&file)).is_err() {
-                file.limit = Some(Located::new(seconds(Time::ZERO + LONGEST)));
+                file.limit = Some(Located::new(seconds(Time::ZERO + MAX_DURATION)));
             }
         }
         if with_clients {
-            let before = self.above.recording.as_ref().map_or("", |text| text.value.as_str());
+            let before = self.base.recording.as_ref().map_or("", |text| text.value.as_str());
             let recording = format!("{before}{}", self.recording.as_ref()?);
             file.recording = (!recording.is_empty()).then(|| Located::new(recording));
         }
@@ -497,7 +497,7 @@ fn script_line(line: impl Into<String>) -> Located<ScriptStep> {
 }
 
 fn without_limit(file: &ScenarioFile) -> ScenarioFile {
-    ScenarioFile { limit: Some(Located::new(seconds(Time::ZERO + LONGEST))), ..file.clone() }
+    ScenarioFile { limit: Some(Located::new(seconds(Time::ZERO + MAX_DURATION))), ..file.clone() }
 }
 
 fn text(file: &ScenarioFile) -> String {

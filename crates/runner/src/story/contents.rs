@@ -16,7 +16,7 @@ const LENGTH_MAX: usize = 24;
 
 /// The value of a key on one node, starting at a given time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Content {
+pub struct KeySample {
     pub at: Time,
     pub node: NodeNo,
     pub key: String,
@@ -37,8 +37,8 @@ struct PossibleKey {
 #[derive(Debug, Default)]
 pub(super) struct KeyWatch {
     words: Vec<PossibleKey>,
-    looked: Option<Time>,
-    pub(super) contents: Vec<Content>,
+    last_sample: Option<Time>,
+    pub(super) contents: Vec<KeySample>,
 }
 
 impl KeyWatch {
@@ -64,17 +64,17 @@ impl KeyWatch {
     }
 
     /// Records the values that have changed. A node that is down keeps its last values.
-    pub(super) fn look(&mut self, world: &World) {
+    pub(super) fn sample(&mut self, world: &World) {
         let now = world.now();
-        if self.looked.is_some_and(|last| now < last + PERIOD) || world.node_count() > NODES_MAX {
+        if self.last_sample.is_some_and(|last| now < last + PERIOD) || world.node_count() > NODES_MAX {
             return;
         }
-        self.looked = Some(now);
+        self.last_sample = Some(now);
         for node in (0..world.node_count() as u32).map(NodeNo) {
-            let Some(its) = world.node(node) else { continue };
+            let Some(server) = world.node(node) else { continue };
             for word in &mut self.words {
                 word.values.resize(world.node_count(), None);
-                let value = its.keys.get(word.text.as_bytes()).map(|entry| &entry.value);
+                let value = server.keys.get(word.text.as_bytes()).map(|entry| &entry.value);
                 let last = &mut word.values[node.index()];
                 if is_same(value, last.as_deref()) {
                     continue;
@@ -82,7 +82,7 @@ impl KeyWatch {
                 *last = value.map(text);
                 word.is_key = true;
                 let (key, value) = (word.text.clone(), last.clone());
-                self.contents.push(Content { at: now, node, key, value });
+                self.contents.push(KeySample { at: now, node, key, value });
             }
         }
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{Observer, Record, Wants, What};
+use sim_engine::world::{Observer, Record, Wants, RecordPayload};
 use sim_node::effect::notice::Suspicion;
 use sim_node::effect::{LinkId, Notice};
 use sim_node::wire::packet::{MessageType, Packet};
@@ -22,7 +22,7 @@ const LATE: Span = Span::millis(150);
 
 /// The maximum gap between a message and the notice about it. Either may be delayed by a write to
 /// disk.
-const SAVING: Span = Span::millis(100);
+const MAX_SAVE_DELAY: Span = Span::millis(100);
 
 /// A ping that is unanswered for longer than this is recorded as [`Unanswered`].
 const SILENCE: Span = Span::millis(500);
@@ -31,16 +31,16 @@ const SILENCE: Span = Span::millis(500);
 #[derive(Debug, Default)]
 pub struct Deliveries {
     /// The latency above which a message counts as late.
-    patience: Span,
+    late_threshold: Span,
     /// The time at which the run ended.
     ended: Time,
     /// Messages that have not been read yet, keyed by the sender's end of the link and the sending
     /// event.
-    under_way: BTreeMap<(LinkId, EventId), Vec<SentMessage>>,
+    in_flight: BTreeMap<(LinkId, EventId), Vec<SentMessage>>,
     /// The send times of late messages, keyed by the event in which they were read.
     late: BTreeMap<EventId, Time>,
     /// The send times and receivers of FAIL messages, vote requests and votes that arrived on time.
-    prompt: BTreeMap<(NodeNo, MessageType), Vec<(Time, NodeNo)>>,
+    on_time: BTreeMap<(NodeNo, MessageType), Vec<(Time, NodeNo)>>,
     /// Unanswered pings, keyed by sender and receiver.
     pings: BTreeMap<(NodeNo, NodeNo), PendingPings>,
     /// The periods in which pings went unanswered for a long time.
@@ -48,7 +48,7 @@ pub struct Deliveries {
     /// Maps interned node IDs to nodes.
     names: BTreeMap<NodeIx, NodeNo>,
     /// For each PFAIL, whether the ping or the pong was lost.
-    broken: BTreeMap<(EventId, NodeNo, NodeIx), Half>,
+    lost_halves: BTreeMap<(EventId, NodeNo, NodeIx), Half>,
     /// Failure reports that were late or lost.
     missed: Vec<MissedReport>,
 }
@@ -106,7 +106,7 @@ struct SentMessage {
 impl Deliveries {
     pub(super) fn of(plan: &Plan) -> Deliveries {
         let usual = plan.header.network.latency_high;
-        Deliveries { patience: usual + LATE, ..Deliveries::default() }
+        Deliveries { late_threshold: usual + LATE, ..Deliveries::default() }
     }
 
     /// Returns the send time of the message that was read during `event`, if it was late.
@@ -119,17 +119,17 @@ impl Deliveries {
     /// about `at`. Returns `None` if they may still have been in flight when the run ended.
     #[must_use]
     pub fn reached(&self, from: NodeNo, kind: MessageType, at: Time) -> Option<BTreeSet<NodeNo>> {
-        let is_now = |sent: Time| sent <= at + SAVING && at <= sent + SAVING;
-        let all = self.prompt.get(&(from, kind)).into_iter().flatten();
+        let is_now = |sent: Time| sent <= at + MAX_SAVE_DELAY && at <= sent + MAX_SAVE_DELAY;
+        let all = self.on_time.get(&(from, kind)).into_iter().flatten();
         let reached = all.filter(|&&(sent, _)| is_now(sent)).map(|&(_, to)| to);
-        (at + self.patience < self.ended).then(|| reached.collect())
+        (at + self.late_threshold < self.ended).then(|| reached.collect())
     }
 
     /// Returns whether the ping or the pong was lost when `node` flagged `about` as PFAIL during
     /// `event`.
     #[must_use]
-    pub fn broken(&self, event: EventId, node: NodeNo, about: NodeIx) -> Option<Half> {
-        self.broken.get(&(event, node, about)).copied()
+    pub fn lost_half(&self, event: EventId, node: NodeNo, about: NodeIx) -> Option<Half> {
+        self.lost_halves.get(&(event, node, about)).copied()
     }
 
     /// Returns the late or lost failure reports, ordered by send time.
@@ -156,10 +156,10 @@ impl Deliveries {
 
     fn sent(&mut self, link: LinkId, event: EventId, message: SentMessage) {
         if let (MessageType::Ping | MessageType::Meet, Some(to)) = (message.kind, message.to) {
-            let asked = PendingPings { since: message.sent, is_read: false };
-            self.pings.entry((message.from, to)).or_insert(asked);
+            let pending = PendingPings { since: message.sent, is_read: false };
+            self.pings.entry((message.from, to)).or_insert(pending);
         }
-        self.under_way.entry((link, event)).or_default().push(message);
+        self.in_flight.entry((link, event)).or_default().push(message);
     }
 
     /// Removes the oldest in-flight message of a kind on a link, optionally restricted to one
@@ -171,14 +171,14 @@ impl Deliveries {
         kind: MessageType,
     ) -> Option<SentMessage> {
         let (first, last) = event.map_or((EventId(0), EventId(u64::MAX)), |event| (event, event));
-        let mut all = self.under_way.range((link, first)..=(link, last));
+        let mut all = self.in_flight.range((link, first)..=(link, last));
         let (key, at) = all.find_map(|(&key, messages)| {
             Some((key, messages.iter().position(|message| message.kind == kind)?))
         })?;
-        let messages = self.under_way.get_mut(&key)?;
+        let messages = self.in_flight.get_mut(&key)?;
         let message = messages.remove(at);
         if messages.is_empty() {
-            self.under_way.remove(&key);
+            self.in_flight.remove(&key);
         }
         Some(message)
     }
@@ -187,27 +187,27 @@ impl Deliveries {
         let SentMessage { kind, sent, from, .. } = message;
         match kind {
             MessageType::Ping | MessageType::Meet => {
-                self.pings.entry((from, by)).and_modify(|asked| asked.is_read = true);
+                self.pings.entry((from, by)).and_modify(|pending| pending.is_read = true);
             }
             MessageType::Pong => {
                 self.answered((by, from), Some(now), now);
             }
             _ => {}
         }
-        if now.since(sent) > self.patience {
+        if now.since(sent) > self.late_threshold {
             self.late.insert(event, sent);
             return self.miss(message);
         }
         if let MessageType::Fail | MessageType::AuthRequest | MessageType::AuthAck = kind {
-            self.prompt.entry((from, kind)).or_default().push((sent, by));
+            self.on_time.entry((from, kind)).or_default().push((sent, by));
         }
     }
 
     fn suspicion(&mut self, event: EventId, node: NodeNo, about: NodeIx) {
-        let Some(&whom) = self.names.get(&about) else { return };
-        let is_read = self.pings.get(&(node, whom)).is_some_and(|asked| asked.is_read);
+        let Some(&peer) = self.names.get(&about) else { return };
+        let is_read = self.pings.get(&(node, peer)).is_some_and(|pending| pending.is_read);
         let half = if is_read { Half::Pong } else { Half::Ping };
-        self.broken.insert((event, node, about), half);
+        self.lost_halves.insert((event, node, about), half);
     }
 
     fn miss(&mut self, message: SentMessage) {
@@ -219,8 +219,8 @@ impl Deliveries {
     /// Finishes the record at the end of the run, counting overdue messages as lost.
     pub(super) fn end(&mut self, now: Time) {
         self.ended = now;
-        let rest = std::mem::take(&mut self.under_way).into_values().flatten();
-        let overdue = rest.filter(|message| now.since(message.sent) > self.patience);
+        let rest = std::mem::take(&mut self.in_flight).into_values().flatten();
+        let overdue = rest.filter(|message| now.since(message.sent) > self.late_threshold);
         overdue.collect::<Vec<_>>().into_iter().for_each(|message| self.miss(message));
         self.missed.sort_by_key(|report| report.sent);
         let waiting: Vec<_> = self.pings.keys().copied().collect();
@@ -242,28 +242,28 @@ impl Observer for Deliveries {
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
         let (at, event) = (record.at, record.event);
         match record.what {
-            What::Sent { link, from, to, packet } => {
+            RecordPayload::Sent { link, from, to, packet } => {
                 let (kind, to) = (packet.kind, to.and_then(Site::node));
                 let message = SentMessage { kind, sent: at, from, to, failing: failing(packet) };
                 self.sent(link, event, message);
             }
-            What::Delivered { link, to, packet, .. } => {
+            RecordPayload::Delivered { link, to, packet, .. } => {
                 let message = self.take(link.other(), Some(record.cause), packet.kind);
                 if let Some(message) = message {
                     self.read(to, at, event, message);
                 }
             }
-            What::Lost { link, packet } => {
+            RecordPayload::Lost { link, packet } => {
                 if let Some(message) = self.take(link, None, packet.kind) {
                     self.miss(message);
                 }
             }
-            What::Notice { node, notice: Notice::Myself(name) } => {
+            RecordPayload::Notice { node, notice: Notice::Myself(name) } => {
                 self.names.insert(name, node);
                 // A restarted process has no outstanding pings.
                 self.pings.retain(|&(from, _), _| from != node);
             }
-            What::Notice {
+            RecordPayload::Notice {
                 node,
                 notice: Notice::Pfail { about, why: Suspicion::Silent { .. } },
             } => {

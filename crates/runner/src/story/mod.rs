@@ -9,16 +9,16 @@
 //! *Architecture invariant:* this module never parses log lines, and recording does not change the
 //! run. Layout, colours and files belong to the reports.
 
-mod astray;
+mod stale_addresses;
 mod causes;
 pub mod contents;
 pub mod deliveries;
 mod moments;
 pub mod playback;
 mod recorder;
-pub mod telling;
+pub mod narration;
 pub mod timeline;
-mod turn;
+mod event;
 pub mod why;
 
 use std::cell::RefCell;
@@ -28,19 +28,19 @@ use std::rc::Rc;
 pub use crate::story::causes::Causes;
 pub use crate::story::moments::{Moment, moments};
 pub use crate::story::timeline::Timeline;
-pub use crate::story::turn::{Act, Turn};
+pub use crate::story::event::{Act, StoryEvent};
 
 use crate::runner::record::{Sink, Summary};
 use crate::runner::{self, Options};
-use crate::story::contents::{Content, KeyWatch};
+use crate::story::contents::{KeySample, KeyWatch};
 use crate::story::deliveries::{Deliveries, WithDeliveries};
 use crate::story::recorder::{Recorder, ScriptRecorder};
-use sim_engine::invariants::Breach;
+use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
 use sim_engine::workload;
 use sim_engine::world::{Observer, View};
 use sim_scenario::condition::Condition;
-use sim_scenario::inquiry::Inquiry;
+use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
 use sim_store::id::{GroupIx, NodeId, NodeIx};
 use sim_store::time::Time;
@@ -55,21 +55,21 @@ pub struct Story<'a> {
     /// The time at which the run ended.
     pub ended: Time,
     /// The events, in chronological order.
-    pub turns: Vec<Turn>,
+    pub turns: Vec<StoryEvent>,
     /// The results of the workloads.
     pub workloads: Vec<workload::Summary>,
     /// The changes in the truth value of the watched condition. The first entry is its initial
     /// value.
     pub changes: Vec<Change>,
     /// The invariant violations, if invariants were checked.
-    pub breaches: Vec<Breach>,
+    pub breaches: Vec<Violation>,
     /// The fate of each message, if deliveries were recorded.
     pub deliveries: Deliveries,
     /// The value history of the keys that the script's commands mention, if deliveries were
     /// recorded.
-    pub contents: Vec<Content>,
+    pub contents: Vec<KeySample>,
     /// The view of every node before the first event.
-    opening: View,
+    initial_view: View,
     /// Maps every ID that a node has ever had, in interned form, to that node.
     names: BTreeMap<NodeIx, NodeNo>,
     /// The most recent ID of each node.
@@ -80,11 +80,11 @@ pub struct Story<'a> {
 
 /// Extra information to record in addition to the nodes' notices.
 #[derive(Debug, Clone, Default)]
-pub struct Attention {
+pub struct RecordingOptions {
     /// A condition whose changes are recorded.
     pub condition: Option<Condition>,
     /// An inquiry whose changes in outcome are recorded.
-    pub reply: Option<Inquiry>,
+    pub reply: Option<ClientQuery>,
     /// Whether to record rejected commands.
     pub refusals: bool,
 }
@@ -102,43 +102,43 @@ impl<'a> Story<'a> {
     /// Runs a plan and records its history. `sink` receives the same records as with
     /// [`runner::run`].
     pub fn of(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Story<'a> {
-        Story::listen(plan, options, &Attention::default(), sink)
+        Story::with_options(plan, options, &RecordingOptions::default(), sink)
     }
 
-    /// Like [`Story::of`], but also records the information that `attention` selects.
-    pub fn listen(
+    /// Like [`Story::of`], but also records the information that `recording` selects.
+    pub fn with_options(
         plan: &'a Plan,
         options: &Options,
-        attention: &Attention,
+        recording: &RecordingOptions,
         sink: &mut dyn Sink,
     ) -> Story<'a> {
-        Story::carry_out(plan, options, attention, None, sink)
+        Story::record(plan, options, recording, None, sink)
     }
 
     /// Like [`Story::of`], but also records message deliveries.
     pub fn with_deliveries(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Story<'a> {
         let deliveries = Rc::new(RefCell::new(Deliveries::of(plan)));
-        let attention = Attention::default();
-        let story = Story::carry_out(plan, options, &attention, Some(Rc::clone(&deliveries)), sink);
+        let recording = RecordingOptions::default();
+        let story = Story::record(plan, options, &recording, Some(Rc::clone(&deliveries)), sink);
         let mut deliveries = deliveries.take();
         deliveries.end(story.ended);
         Story { deliveries, ..story }
     }
 
-    fn carry_out(
+    fn record(
         plan: &'a Plan,
         options: &Options,
-        attention: &Attention,
+        recording: &RecordingOptions,
         deliveries: Option<Rc<RefCell<Deliveries>>>,
         sink: &mut dyn Sink,
     ) -> Story<'a> {
-        let recorder = Rc::new(RefCell::new(Recorder::new(plan, attention.refusals)));
+        let recorder = Rc::new(RefCell::new(Recorder::new(plan, recording.refusals)));
         let mut script = ScriptRecorder {
             recorder: Rc::clone(&recorder),
             sink,
             plan,
-            attention,
-            asked: None,
+            recording,
+            last_queried: None,
             changes: Vec::new(),
             keys: deliveries.is_some().then(KeyWatch::default),
         };
@@ -157,13 +157,13 @@ impl<'a> Story<'a> {
             began: finished.began,
             ended: finished.world.now(),
             summary: finished.summary,
-            turns: recorder.turns,
+            turns: recorder.events,
             workloads: recorder.workloads,
             changes,
-            breaches: report.map_or_else(Vec::new, |report| report.breaches().cloned().collect()),
+            breaches: report.map_or_else(Vec::new, |report| report.violations().cloned().collect()),
             deliveries: Deliveries::default(),
             contents,
-            opening: recorder.opening,
+            initial_view: recorder.initial_view,
             names: recorder.names,
             ids: recorder.ids,
             groups: recorder.groups,
@@ -190,7 +190,7 @@ impl<'a> Story<'a> {
 
     /// Returns the view of every node before the first event.
     #[must_use]
-    pub fn opening(&self) -> &View {
-        &self.opening
+    pub fn initial_view(&self) -> &View {
+        &self.initial_view
     }
 }

@@ -3,22 +3,22 @@
 //! A timeline row summarises what several nodes do in succession. A moment uses the same wording,
 //! but covers only the part of the row that has happened so far.
 
-use crate::story::telling::{Names, count, verb};
-use crate::story::timeline::foresight::Foresight;
-use crate::story::timeline::sentence::Speaker;
-use crate::story::timeline::teller::{Draft, Teller};
-use crate::story::timeline::{How, Plot, Return};
-use crate::story::why::taker;
+use crate::story::narration::{Names, count, verb};
+use crate::story::timeline::annotations::Hindsight;
+use crate::story::timeline::sentence::RowFormatter;
+use crate::story::timeline::builder::{Draft, TimelineBuilder};
+use crate::story::timeline::{StopCause, RowContent, StartKind};
+use crate::story::why::describe_loss;
 use crate::story::{Causes, Story};
 use sim_engine::world::Fault;
 use sim_store::time::{Span, Time};
 
 /// Events of the same row that are at most this far apart form one moment.
-const TOGETHER: Span = Span::millis(50);
-/// The merge window for clusters with more than [`FEW`] nodes, where similar events are much more
+const MERGE_WINDOW: Span = Span::millis(50);
+/// The merge window for clusters with more than [`SMALL_CLUSTER_MAX`] nodes, where similar events are much more
 /// frequent.
-const TOGETHER_IN_A_CROWD: Span = Span::secs(1);
-const FEW: usize = 15;
+const LARGE_CLUSTER_MERGE_WINDOW: Span = Span::secs(1);
+const SMALL_CLUSTER_MAX: usize = 15;
 
 /// A group of related events that playback shows as one caption.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,60 +52,60 @@ struct OpenMoment {
     /// The index of the timeline row that the moment belongs to.
     line: usize,
     /// The indices of the events that it describes.
-    told: Vec<usize>,
+    described: Vec<usize>,
 }
 
 /// Returns the moments of a run in order, starting with the first fault or command.
 #[must_use]
 pub fn moments(story: &Story<'_>) -> Vec<Moment> {
-    let known = Foresight::of(story);
+    let hindsight = Hindsight::of(story);
     let names = Names::of(&story.plan.roster);
-    let speaker = Speaker { names: &names, roster: &story.plan.roster };
-    let is_crowd = story.plan.roster.members().count() > FEW;
-    let together = if is_crowd { TOGETHER_IN_A_CROWD } else { TOGETHER };
-    let mut teller = Teller::new(story, &known, None);
+    let formatter = RowFormatter { names: &names, roster: &story.plan.roster };
+    let is_large = story.plan.roster.members().count() > SMALL_CLUSTER_MAX;
+    let together = if is_large { LARGE_CLUSTER_MERGE_WINDOW } else { MERGE_WINDOW };
+    let mut builder = TimelineBuilder::new(story, &hindsight, None);
     let mut found: Vec<OpenMoment> = Vec::new();
-    for (number, turn) in story.turns.iter().enumerate() {
-        teller.tell(number, turn);
+    for (number, event) in story.turns.iter().enumerate() {
+        builder.push(number, event);
         // An event that is not described is attached to the last row as a background event.
-        let is_meanwhile = teller.drafts.last().is_none_or(|last| {
-            last.turns.last() == Some(&number) && last.told.last() != Some(&number)
+        let is_background = builder.drafts.last().is_none_or(|last| {
+            last.events.last() == Some(&number) && last.described.last() != Some(&number)
         });
-        if is_meanwhile {
+        if is_background {
             continue;
         }
-        let is_it = |draft: &Draft| draft.told.ends_with(&[number]);
-        let Some(line) = teller.drafts.iter().rposition(is_it) else { continue };
-        let plot = &teller.drafts[line].plot;
-        let text = speaker.sentence(plot);
+        let is_match = |draft: &Draft| draft.described.ends_with(&[number]);
+        let Some(line) = builder.drafts.iter().rposition(is_match) else { continue };
+        let content = &builder.drafts[line].content;
+        let text = formatter.sentence(content);
         match found.last_mut() {
-            Some(last) if last.line == line && turn.at.since(last.moment.at) <= together => {
+            Some(last) if last.line == line && event.at.since(last.moment.at) <= together => {
                 let moment = &mut last.moment;
                 let before = std::mem::replace(&mut moment.text, text);
                 moment.before.push((moment.at, before));
-                moment.at = turn.at;
-                last.told.push(number);
+                moment.at = event.at;
+                last.described.push(number);
             }
             _ => {
-                let is_new = teller.drafts[line].told.len() == 1;
-                let name = name(plot).filter(|_| is_new);
-                let moment = Moment { at: turn.at, text, because: None, name, before: Vec::new() };
-                found.push(OpenMoment { moment, line, told: vec![number] });
+                let is_new = builder.drafts[line].described.len() == 1;
+                let name = name(content).filter(|_| is_new);
+                let moment = Moment { at: event.at, text, because: None, name, before: Vec::new() };
+                found.push(OpenMoment { moment, line, described: vec![number] });
             }
         }
     }
     link(story, &mut found);
     let mut moments: Vec<Moment> = found.into_iter().map(|open| open.moment).collect();
     only_first_suspicions(&mut moments);
-    moments.extend(losses(story, &names, known.zero(story)));
+    moments.extend(losses(story, &names, hindsight.zero(story)));
     moments.sort_by_key(|moment| moment.at);
     moments
 }
 
 /// Fills in the direct cause of each moment.
 fn link(story: &Story<'_>, found: &mut [OpenMoment]) {
-    let told: Vec<&[usize]> = found.iter().map(|open| open.told.as_slice()).collect();
-    let links = Causes::of(story).links(&told);
+    let described: Vec<&[usize]> = found.iter().map(|open| open.described.as_slice()).collect();
+    let links = Causes::of(story).links(&described);
     for (at, causes) in links.iter().enumerate() {
         let line = found[at].line;
         let other = causes.iter().rev().map(|&cause| &found[cause]).find(|it| it.line != line);
@@ -115,31 +115,31 @@ fn link(story: &Story<'_>, found: &mut [OpenMoment]) {
 }
 
 /// Returns the label for the first moment of a row, if it is a key event.
-fn name(plot: &Plot) -> Option<&'static str> {
-    Some(match plot {
-        Plot::Typed(_) => "command",
-        Plot::Gone(how, _) => match how {
-            How::Killed => "kill",
-            How::Crashed => "crash",
-            How::PowerLost => "power failure",
-            How::ShutDown => "shutdown",
-            How::Failed => "end",
-            How::Paused => "pause",
+fn name(content: &RowContent) -> Option<&'static str> {
+    Some(match content {
+        RowContent::Typed(_) => "command",
+        RowContent::Gone(how, _) => match how {
+            StopCause::Killed => "kill",
+            StopCause::Crashed => "crash",
+            StopCause::PowerLost => "power failure",
+            StopCause::ShutDown => "shutdown",
+            StopCause::Failed => "end",
+            StopCause::Paused => "pause",
         },
-        Plot::Back(Return::Resumed, _) => "end of the pause",
-        Plot::Back(..) => "start",
-        Plot::Disturbed(faults) => match faults.first()? {
+        RowContent::Back(StartKind::Resumed, _) => "end of the pause",
+        RowContent::Back(..) => "start",
+        RowContent::Disturbed(faults) => match faults.first()? {
             Fault::Partition(_) | Fault::Cut(_) => "cut",
             Fault::Heal | Fault::Mend(_) => "heal",
             _ => "fault",
         },
-        Plot::Suspects { .. } => FIRST_SUSPICION,
-        Plot::Decides { .. } => "declared failed",
-        Plot::Asks(..) => "election",
-        Plot::Wins { .. } => "new master",
-        Plot::Moves { .. } => SLOTS_MOVE,
-        Plot::MovesAtOnce { begins: true, .. } => "keys move",
-        Plot::Migrates { .. } => "new replica",
+        RowContent::Suspects { .. } => FIRST_SUSPICION,
+        RowContent::Decides { .. } => "declared failed",
+        RowContent::Asks(..) => "election",
+        RowContent::Wins { .. } => "new master",
+        RowContent::Moves { .. } => SLOTS_MOVE,
+        RowContent::MovesAtOnce { begins: true, .. } => "keys move",
+        RowContent::Migrates { .. } => "new replica",
         _ => return None,
     })
 }
@@ -168,14 +168,14 @@ fn only_first_suspicions(moments: &mut [Moment]) {
 
 /// Returns a moment for each event that lost acknowledged writes.
 fn losses(story: &Story<'_>, names: &Names, zero: Time) -> Vec<Moment> {
-    let events = story.workloads.iter().flat_map(|its| &its.events);
+    let events = story.workloads.iter().flat_map(|summary| &summary.events);
     let lost = events.filter(|event| event.lost > 0 && event.at >= zero);
     let moment = |event: &sim_engine::workload::Event| {
         let number = usize::try_from(event.lost).unwrap_or(usize::MAX);
         let what = verb(number, "write", "writes");
         let (are, it) = (verb(number, "is", "are"), verb(number, "it", "them"));
         let text = format!("{} acknowledged {what} {are} lost", count(event.lost));
-        let because = Some((event.at, taker(names, event.cause, it)));
+        let because = Some((event.at, describe_loss(names, event.cause, it)));
         Moment { at: event.at, text, because, name: Some("writes lost"), before: Vec::new() }
     };
     lost.map(moment).collect()

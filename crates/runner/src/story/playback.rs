@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::story::timeline::Shard;
 use crate::story::timeline::cuts::Cuts;
-use crate::story::timeline::foresight::slots_of;
+use crate::story::timeline::annotations::slots_of;
 use crate::story::{Act, Story};
 use sim_engine::network::NodeNo;
-use sim_engine::world::served::Holding;
+use sim_engine::world::served::PausedMasters;
 use sim_engine::world::view::NodeView;
 use sim_engine::world::{Fault, View};
 use sim_node::effect::notice::NodeRole;
@@ -36,15 +36,15 @@ pub struct Playback<'s> {
     /// The number of events applied so far.
     passed: usize,
     view: View,
-    holding: Holding,
+    holding: PausedMasters,
     cuts: Cuts,
-    candidates: BTreeMap<NodeNo, ElectionBid>,
-    gone: BTreeMap<NodeNo, &'static str>,
+    candidates: BTreeMap<NodeNo, ElectionProgress>,
+    down: BTreeMap<NodeNo, &'static str>,
 }
 
 /// The progress of a replica's election.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ElectionBid {
+pub enum ElectionProgress {
     /// The replica will request votes at this time.
     Waits(Time),
     /// The replica has requested votes.
@@ -58,7 +58,7 @@ pub enum ElectionBid {
 
 /// A node's view of an unhealthy peer, in order of increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Doubt {
+pub enum PeerHealth {
     /// A ping to the peer is unanswered.
     Silent,
     /// The peer is flagged as PFAIL.
@@ -89,11 +89,11 @@ impl<'s> Playback<'s> {
             story,
             now: Time::ZERO,
             passed: 0,
-            view: story.opening().clone(),
-            holding: Holding::new(),
+            view: story.initial_view().clone(),
+            holding: PausedMasters::new(),
             cuts: Cuts::default(),
             candidates: BTreeMap::new(),
-            gone: BTreeMap::new(),
+            down: BTreeMap::new(),
         }
     }
 
@@ -104,9 +104,9 @@ impl<'s> Playback<'s> {
         }
         self.now = at;
         let story = self.story;
-        while let Some(turn) = story.turns.get(self.passed).filter(|turn| turn.at <= at) {
-            self.pass(&turn.act, turn.at);
-            turn.act.show_to(&mut self.view);
+        while let Some(event) = story.turns.get(self.passed).filter(|event| event.at <= at) {
+            self.pass(&event.act, event.at);
+            event.act.apply_to(&mut self.view);
             self.passed += 1;
         }
     }
@@ -121,18 +121,18 @@ impl<'s> Playback<'s> {
         match *act {
             Act::Fault(Fault::PowerOff(node)) => self.ends(node, "without power"),
             Act::Fault(Fault::Pause(node)) => self.ends(node, "paused"),
-            Act::Fault(Fault::Resume(node)) => drop(self.gone.remove(&node)),
+            Act::Fault(Fault::Resume(node)) => drop(self.down.remove(&node)),
             Act::Fault(ref fault) => {
-                self.cuts.mends_all(fault, self.story.plan.roster.all());
+                self.cuts.apply(fault, self.story.plan.roster.all());
             }
             Act::Crashed(node) => self.ends(node, "crashed"),
             Act::Ended(node, exit) => self.ends(node, how_ended(exit)),
             Act::Started(node, _) => {
-                self.gone.remove(&node);
+                self.down.remove(&node);
                 self.candidates.remove(&node);
                 self.holding.remove(&node);
             }
-            Act::Notice(node, notice) => self.hear(node, notice, at),
+            Act::Notice(node, notice) => self.apply_notice(node, notice, at),
             Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } => {}
         }
     }
@@ -140,26 +140,26 @@ impl<'s> Playback<'s> {
     /// Records why a process stopped responding. The first reason is kept, unless it was only a
     /// pause.
     fn ends(&mut self, node: NodeNo, how: &'static str) {
-        match self.gone.get_mut(&node) {
+        match self.down.get_mut(&node) {
             Some(before) if *before == "paused" => *before = how,
             Some(_) => {}
-            None => drop(self.gone.insert(node, how)),
+            None => drop(self.down.insert(node, how)),
         }
         self.candidates.remove(&node);
     }
 
-    fn hear(&mut self, node: NodeNo, notice: Notice, at: Time) {
+    fn apply_notice(&mut self, node: NodeNo, notice: Notice, at: Time) {
         match notice {
             Notice::Candidate { delay: Millis(delay), .. } => {
                 let delay = Span::millis(u64::try_from(delay).unwrap_or(0));
-                self.candidates.insert(node, ElectionBid::Waits(at + delay));
+                self.candidates.insert(node, ElectionProgress::Waits(at + delay));
             }
             Notice::Election { .. } => {
                 let needed = majority(self.view.node(node).voters().len() as u32);
-                self.candidates.insert(node, ElectionBid::Asks { votes: 0, needed });
+                self.candidates.insert(node, ElectionProgress::Asks { votes: 0, needed });
             }
             Notice::VoteReceived { votes, needed, .. } => {
-                self.candidates.insert(node, ElectionBid::Asks { votes, needed });
+                self.candidates.insert(node, ElectionProgress::Asks { votes, needed });
             }
             Notice::ElectionExpired { .. } | Notice::Promoted { .. } => {
                 self.candidates.remove(&node);
@@ -180,14 +180,14 @@ impl<'s> Playback<'s> {
 
     /// Returns why a node is not responding, or `None` if it is.
     #[must_use]
-    pub fn gone(&self, node: NodeNo) -> Option<&'static str> {
-        let is_there = self.node(node).answers();
-        (!is_there).then(|| self.gone.get(&node).copied().unwrap_or("not started"))
+    pub fn down_reason(&self, node: NodeNo) -> Option<&'static str> {
+        let is_responsive = self.node(node).is_responsive();
+        (!is_responsive).then(|| self.down.get(&node).copied().unwrap_or("not started"))
     }
 
     /// Returns the progress of a node's election, if one is under way.
     #[must_use]
-    pub fn candidacy(&self, node: NodeNo) -> Option<&ElectionBid> {
+    pub fn candidacy(&self, node: NodeNo) -> Option<&ElectionProgress> {
         self.candidates.get(&node)
     }
 
@@ -199,9 +199,9 @@ impl<'s> Playback<'s> {
 
     /// Returns the peers that a node considers unhealthy.
     #[must_use]
-    pub fn doubts(&self, node: NodeNo) -> BTreeMap<NodeNo, Doubt> {
-        let its = self.node(node);
-        if !its.answers() {
+    pub fn unhealthy_peers(&self, node: NodeNo) -> BTreeMap<NodeNo, PeerHealth> {
+        let node_view = self.node(node);
+        if !node_view.is_responsive() {
             return BTreeMap::new();
         }
         let silences = self.story.deliveries.silences().iter();
@@ -210,34 +210,34 @@ impl<'s> Playback<'s> {
                 && silence.from <= self.now
                 && silence.to.is_none_or(|to| to > self.now)
         });
-        let mut doubts: BTreeMap<NodeNo, Doubt> = silent
-            .map(|silence| (silence.about, Doubt::Silent))
-            .filter(|(about, _)| self.node(*about).name().is_some_and(|name| its.knows(name)))
+        let mut failure_flags: BTreeMap<NodeNo, PeerHealth> = silent
+            .map(|silence| (silence.about, PeerHealth::Silent))
+            .filter(|(about, _)| self.node(*about).name().is_some_and(|name| node_view.knows(name)))
             .collect();
-        for about in its.known() {
-            let doubt = match () {
-                () if its.holds_failed(about) => Doubt::Failed,
-                () if its.suspects(about) => Doubt::Suspected,
+        for about in node_view.known() {
+            let failure_flag = match () {
+                () if node_view.marks_failed(about) => PeerHealth::Failed,
+                () if node_view.suspects(about) => PeerHealth::Suspected,
                 () => continue,
             };
             if let Some(other) = self.story.node(about) {
-                doubts.insert(other, doubt);
+                failure_flags.insert(other, failure_flag);
             }
         }
-        doubts
+        failure_flags
     }
 
     /// Returns the number of masters that `node` knows to consider `about` failing, and the quorum
     /// needed to mark it as FAIL.
     #[must_use]
-    pub fn accusers(&self, node: NodeNo, about: NodeNo) -> (u32, u32) {
-        let its = self.node(node);
-        let voters = its.voters();
+    pub fn failure_reports(&self, node: NodeNo, about: NodeNo) -> (u32, u32) {
+        let node_view = self.node(node);
+        let voters = node_view.voters();
         let Some(about) = self.node(about).name() else { return (0, 0) };
         let mut all: BTreeSet<NodeIx> =
-            its.reporters(about).filter(|by| voters.contains(by)).collect();
-        let itself = its.name().filter(|name| voters.contains(name));
-        all.extend(itself.filter(|_| its.suspects(about) || its.holds_failed(about)));
+            node_view.reporters(about).filter(|by| voters.contains(by)).collect();
+        let itself = node_view.name().filter(|name| voters.contains(name));
+        all.extend(itself.filter(|_| node_view.suspects(about) || node_view.marks_failed(about)));
         (all.len() as u32, majority(voters.len() as u32))
     }
 
@@ -249,10 +249,10 @@ impl<'s> Playback<'s> {
         let lasting = silences.filter(|silence| {
             silence.from <= self.now
                 && silence.to.is_none_or(|to| to > self.now)
-                && self.node(silence.node).answers()
+                && self.node(silence.node).is_responsive()
                 && self.node(silence.about).name().is_some_and(|name| {
-                    let its = self.node(silence.node);
-                    its.knows(name) && !its.suspects(name) && !its.holds_failed(name)
+                    let node_view = self.node(silence.node);
+                    node_view.knows(name) && !node_view.suspects(name) && !node_view.marks_failed(name)
                 })
         });
         let first = lasting.min_by_key(|silence| silence.from)?;
@@ -263,9 +263,9 @@ impl<'s> Playback<'s> {
     /// master.
     #[must_use]
     pub fn own_slots(&self, node: NodeNo) -> SlotSet {
-        let its = self.node(node);
-        let name = its.name().filter(|_| its.role() == NodeRole::Master);
-        name.map(|name| slots_of(its, name)).unwrap_or_default()
+        let node_view = self.node(node);
+        let name = node_view.name().filter(|_| node_view.role() == NodeRole::Master);
+        name.map(|name| slots_of(node_view, name)).unwrap_or_default()
     }
 
     /// Returns the node that owns a shard's slots. If two nodes claim the same slots, the higher
@@ -280,22 +280,22 @@ impl<'s> Playback<'s> {
         let epoch = |node: NodeNo| self.node(node).config_epoch();
         let kept = |(node, slots): &(NodeNo, SlotSet)| {
             let newer = claims.iter().filter(|(other, _)| epoch(*other) > epoch(*node));
-            newer.fold(slots.clone(), |kept, (_, theirs)| kept.without(theirs)).len()
+            newer.fold(slots.clone(), |kept, (_, claimed)| kept.without(claimed)).len()
         };
         let most = claims.iter().max_by_key(|claim| (kept(claim), epoch(claim.0)))?;
         Some(most.0)
     }
 
     /// Returns true if a running node with a higher config epoch has taken over the slots of
-    /// `gone`.
-    fn is_replaced(&self, gone: NodeNo) -> bool {
-        let slots = self.own_slots(gone);
+    /// `dead`.
+    fn is_replaced(&self, dead: NodeNo) -> bool {
+        let slots = self.own_slots(dead);
         let Some(first) = slots.iter().next() else { return false };
-        let epoch = self.node(gone).config_epoch();
-        self.view.nodes().any(|(_, its)| {
-            its.answers()
-                && its.name().is_some_and(|name| its.slots().owner(first) == Some(name))
-                && its.config_epoch() > epoch
+        let epoch = self.node(dead).config_epoch();
+        self.view.nodes().any(|(_, node_view)| {
+            node_view.is_responsive()
+                && node_view.name().is_some_and(|name| node_view.slots().owner(first) == Some(name))
+                && node_view.config_epoch() > epoch
         })
     }
 
@@ -304,11 +304,11 @@ impl<'s> Playback<'s> {
     #[must_use]
     pub fn is_served_twice(&self, shard: &Shard) -> bool {
         let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());
-        let serving = nodes.filter(|&node| self.node(node).answers() && self.node(node).state_ok());
+        let serving = nodes.filter(|&node| self.node(node).is_responsive() && self.node(node).state_ok());
         let mut served = SlotSet::default();
         for slots in serving.map(|node| self.own_slots(node)) {
             let all = served.len() + slots.len();
-            served.unite(&slots);
+            served.union_with(&slots);
             if served.len() < all {
                 return true;
             }
@@ -320,14 +320,14 @@ impl<'s> Playback<'s> {
     #[must_use]
     pub fn service(&self, shard: &Shard) -> ShardService {
         let Some(holder) = self.holder(shard) else { return ShardService::NoSlots };
-        let its = self.node(holder);
-        if !its.answers() {
+        let node_view = self.node(holder);
+        if !node_view.is_responsive() {
             let is_replaced = self.is_replaced(holder);
             return if is_replaced { ShardService::NoSlots } else { ShardService::NoAnswer };
         }
-        let pause = its.timing().failover_pause().span();
+        let pause = node_view.timing().failover_pause().span();
         let holds = self.holding.get(&holder).is_some_and(|&since| self.now < since + pause);
-        match its.state_ok() {
+        match node_view.state_ok() {
             true if holds => ShardService::Held,
             true => ShardService::Served,
             false => ShardService::Refused,

@@ -7,14 +7,14 @@ use std::rc::Rc;
 
 use crate::runner;
 use crate::runner::record::{self, Sink};
-use crate::story::astray::AddressWatch;
+use crate::story::stale_addresses::AddressWatch;
 use crate::story::contents::KeyWatch;
-use crate::story::turn::{Act, Turn};
-use crate::story::{Attention, Change};
+use crate::story::event::{Act, StoryEvent};
+use crate::story::{RecordingOptions, Change};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::workload;
-use sim_engine::world::{Observer, Record, View, Wants, What, World};
-use sim_node::effect::notice::{FailEvidence, Mandate};
+use sim_engine::world::{Observer, Record, View, Wants, RecordPayload, World};
+use sim_node::effect::notice::{FailEvidence, PromotionBasis};
 use sim_node::effect::{Exit, LinkId, Notice};
 use sim_scenario::plan::Plan;
 use sim_store::id::{GroupIx, Ids, NodeId, NodeIx};
@@ -26,8 +26,8 @@ const PERIOD: Span = Span::millis(100);
 /// An observer that collects the events of a run.
 #[derive(Debug, Default)]
 pub(super) struct Recorder {
-    pub(super) opening: View,
-    pub(super) turns: Vec<Turn>,
+    pub(super) initial_view: View,
+    pub(super) events: Vec<StoryEvent>,
     pub(super) workloads: Vec<workload::Summary>,
     pub(super) names: BTreeMap<NodeIx, NodeNo>,
     pub(super) ids: BTreeMap<NodeNo, NodeId>,
@@ -65,14 +65,14 @@ impl Recorder {
         self.awaited == 0
     }
 
-    fn keep(&mut self, turn: Turn) {
-        if self.has_begun(&turn.act) {
-            return self.turns.push(turn);
+    fn keep(&mut self, event: StoryEvent) {
+        if self.has_begun(&event.act) {
+            return self.events.push(event);
         }
-        turn.act.show_to(&mut self.opening);
-        if let Act::Notice(_, Notice::State { ok: true, .. }) = turn.act {
-            let well = self.opening.nodes().filter(|(_, its)| its.answers() && its.state_ok());
-            if well.count() >= self.awaited {
+        event.act.apply_to(&mut self.initial_view);
+        if let Act::Notice(_, Notice::State { ok: true, .. }) = event.act {
+            let healthy = self.initial_view.nodes().filter(|(_, node_view)| node_view.is_responsive() && node_view.state_ok());
+            if healthy.count() >= self.awaited {
                 self.awaited = 0;
             }
         }
@@ -80,7 +80,7 @@ impl Recorder {
 
     /// Records an event that does not originate in the simulation's event queue.
     fn keep_from_outside(&mut self, at: Time, act: Act) {
-        self.keep(Turn {
+        self.keep(StoryEvent {
             at,
             event: EventId::OUTSIDE,
             cause: EventId::OUTSIDE,
@@ -95,13 +95,13 @@ impl Recorder {
     /// other command affects nodes.
     fn typed(&mut self, at: Time, text: &str) {
         self.keep_from_outside(at, Act::Typed(text.to_owned()));
-        let last = self.turns.len().checked_sub(1);
+        let last = self.events.len().checked_sub(1);
         self.typed = last.filter(|_| text.starts_with("redis-cli"));
     }
 
     /// Records a line typed into redis-cli, unless it answers a `--cluster` prompt.
     fn typed_into_session(&mut self, at: Time, line: &str) {
-        let Some(Act::Typed(text)) = self.typed.map(|typed| &self.turns[typed].act) else { return };
+        let Some(Act::Typed(text)) = self.typed.map(|typed| &self.events[typed].act) else { return };
         let program = text.split("> ").next().unwrap_or_default();
         if !program.contains(" --cluster ") {
             let text = format!("{program}> {line}");
@@ -110,14 +110,14 @@ impl Recorder {
     }
 
     /// Returns an event if a node replied with an error. MOVED and ASK redirections do not count.
-    fn refusal(&mut self, what: &What<'_>) -> Option<Act> {
+    fn refusal(&mut self, what: &RecordPayload<'_>) -> Option<Act> {
         match *what {
-            What::Command { client, args, .. } => {
+            RecordPayload::Command { client, args, .. } => {
                 let words: Vec<_> = args.iter().map(|word| String::from_utf8_lossy(word)).collect();
                 self.commands.insert(client, words.join(" "));
                 None
             }
-            What::Reply { node, client, reply } => {
+            RecordPayload::Reply { node, client, reply } => {
                 let error = reply.error()?;
                 let is_redirected = ["MOVED ", "ASK "].iter().any(|word| error.starts_with(word));
                 let command = self.commands.get(&client).filter(|_| !is_redirected)?;
@@ -138,7 +138,7 @@ impl Recorder {
                 self.fresh.remove(&node);
             }
             Notice::Fail { by: FailEvidence::Majority { reporters: group, .. }, .. }
-            | Notice::Promoted { by: Mandate::Votes { from: group, .. }, .. } => {
+            | Notice::Promoted { by: PromotionBasis::Votes { from: group, .. }, .. } => {
                 self.groups.insert(group, ids.group(group).to_vec());
             }
             _ => {}
@@ -152,16 +152,16 @@ impl Observer for Recorder {
     }
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
-        if let What::Delivered { from: Some(Site::Node(from)), .. } = record.what {
+        if let RecordPayload::Delivered { from: Some(Site::Node(from)), .. } = record.what {
             self.message = Some((record.event, from));
         }
         let is_found =
-            matches!(record.what, What::Notice { node, .. } if self.fresh.contains(&node));
+            matches!(record.what, RecordPayload::Notice { node, .. } if self.fresh.contains(&node));
         match record.what {
-            What::Started { node, .. } => {
+            RecordPayload::Started { node, .. } => {
                 self.fresh.insert(node);
             }
-            What::Notice { node, notice } => self.learn(node, notice, ids),
+            RecordPayload::Notice { node, notice } => self.learn(node, notice, ids),
             _ => {}
         }
         let Some(act) = Act::of(&record.what).or_else(|| self.refusal(&record.what)) else {
@@ -174,12 +174,12 @@ impl Observer for Recorder {
                 | Act::Crashed(_)
                 | Act::Ended(_, Some(Exit::Shutdown))
         );
-        let heard = self.message.filter(|&(event, _)| event == record.event);
-        self.keep(Turn {
+        let received = self.message.filter(|&(event, _)| event == record.event);
+        self.keep(StoryEvent {
             at: record.at,
             event: record.event,
             cause: record.cause,
-            heard_from: heard.map(|(_, from)| from),
+            heard_from: received.map(|(_, from)| from),
             is_found,
             typed: self.typed.filter(|_| is_ordered),
             act,
@@ -193,9 +193,9 @@ pub(super) struct ScriptRecorder<'s> {
     pub(super) sink: &'s mut dyn Sink,
     pub(super) plan: &'s Plan,
     /// The condition or inquiry to watch.
-    pub(super) attention: &'s Attention,
+    pub(super) recording: &'s RecordingOptions,
     /// The time at which the inquiry was last polled.
-    pub(super) asked: Option<Time>,
+    pub(super) last_queried: Option<Time>,
     /// The changes in the watched condition or inquiry.
     pub(super) changes: Vec<Change>,
     /// Samples the keys that commands mention, if enabled.
@@ -204,21 +204,21 @@ pub(super) struct ScriptRecorder<'s> {
 
 impl Sink for ScriptRecorder<'_> {
     fn record(&mut self, record: &record::Record) -> ControlFlow<()> {
-        if let (Some(keys), record::What::Command(text) | record::What::Step(text, _)) =
+        if let (Some(keys), record::RecordEvent::Command(text) | record::RecordEvent::Step(text, _)) =
             (&mut self.keys, &record.what)
         {
             keys.typed(text);
         }
         let mut recorder = self.recorder.borrow_mut();
         match &record.what {
-            record::What::Command(text) => recorder.typed(record.at, text),
+            record::RecordEvent::Command(text) => recorder.typed(record.at, text),
             // A redis-cli delayed by `after` is reported as a step rather than a command.
-            record::What::Step(text, _) if text.starts_with("redis-cli") => {
+            record::RecordEvent::Step(text, _) if text.starts_with("redis-cli") => {
                 recorder.typed(record.at, text);
             }
-            record::What::Typed(text) => recorder.typed_into_session(record.at, text),
-            record::What::Exited(..) | record::What::Aborted { .. } => recorder.typed = None,
-            record::What::Workload(outcome) => recorder.workloads.push(outcome.summary.clone()),
+            record::RecordEvent::Typed(text) => recorder.typed_into_session(record.at, text),
+            record::RecordEvent::Exited(..) | record::RecordEvent::Aborted { .. } => recorder.typed = None,
+            record::RecordEvent::Workload(outcome) => recorder.workloads.push(outcome.summary.clone()),
             _ => {}
         }
         drop(recorder);
@@ -230,29 +230,29 @@ impl Sink for ScriptRecorder<'_> {
     }
 
     fn looks_on(&self) -> bool {
-        let is_asked = self.attention.condition.is_some() || self.attention.reply.is_some();
+        let has_query = self.recording.condition.is_some() || self.recording.reply.is_some();
         let has_keys = self.keys.as_ref().is_some_and(KeyWatch::is_needed);
-        is_asked || has_keys || self.recorder.borrow().watch.is_needed()
+        has_query || has_keys || self.recorder.borrow().watch.is_needed()
     }
 
     fn look(&mut self, world: &World, output: &str) {
         let now = world.now();
-        self.keys.iter_mut().for_each(|keys| keys.look(world));
-        let astray = self.recorder.borrow_mut().watch.look(world);
+        self.keys.iter_mut().for_each(|keys| keys.sample(world));
+        let astray = self.recorder.borrow_mut().watch.scan(world);
         for act in astray {
             self.recorder.borrow_mut().keep_from_outside(now, act);
         }
-        let holds = match (&self.attention.condition, &self.attention.reply) {
+        let holds = match (&self.recording.condition, &self.recording.reply) {
             (Some(condition), _) => runner::holds(self.plan, condition, output, world),
-            (None, Some(inquiry)) if self.asked.is_none_or(|last| now >= last + PERIOD) => {
-                self.asked = Some(now);
+            (None, Some(inquiry)) if self.last_queried.is_none_or(|last| now >= last + PERIOD) => {
+                self.last_queried = Some(now);
                 runner::would_answer(self.plan, inquiry, world)
             }
             _ => return,
         };
         if self.changes.last().is_none_or(|last| last.holds != holds) {
-            let turns = self.recorder.borrow().turns.len();
-            self.changes.push(Change { at: now, turns, holds });
+            let events = self.recorder.borrow().events.len();
+            self.changes.push(Change { at: now, turns: events, holds });
         }
     }
 }

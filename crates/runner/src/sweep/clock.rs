@@ -3,9 +3,9 @@
 //! This module alone defines when a measured event occurs. It relies only on the records that the
 //! world sends to observers.
 
-use crate::sweep::change::{Measurable, changes, knows_all, stands};
-use crate::sweep::event::{Deed, Event, Who};
-use crate::sweep::measure::{Course, Victim};
+use crate::sweep::change::{Measurable, changes, knows_all, is_in_effect};
+use crate::sweep::event::{MeasuredAction, Event, Who};
+use crate::sweep::measure::{TimedInterval, Victim};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Observer, Record, View, Wants};
 use sim_store::id::Ids;
@@ -20,8 +20,8 @@ pub(super) struct Clocks {
 
 impl Observer for Clocks {
     fn wants(&self) -> Wants {
-        let wants = |deed| self.clocks.iter().any(|clock| clock.is_about(deed));
-        let (commands, beliefs) = (wants(Deed::Meet), wants(Deed::Command));
+        let wants = |action| self.clocks.iter().any(|clock| clock.is_about(action));
+        let (commands, beliefs) = (wants(MeasuredAction::Meet), wants(MeasuredAction::Command));
         Wants { commands, beliefs, ..View::BRIEF }
     }
 
@@ -30,14 +30,14 @@ impl Observer for Clocks {
         self.view.absorb(&record.what);
         for change in changes {
             for clock in &mut self.clocks {
-                clock.hear(change, &self.view, record.at);
+                clock.observe(change, &self.view, record.at);
             }
         }
     }
 }
 
 impl Clocks {
-    pub(super) fn new(courses: impl Iterator<Item = Course>) -> Clocks {
+    pub(super) fn new(courses: impl Iterator<Item = TimedInterval>) -> Clocks {
         Clocks { view: View::default(), clocks: courses.map(Clock::new).collect() }
     }
 
@@ -50,7 +50,7 @@ impl Clocks {
 /// Measures the time between two events.
 #[derive(Debug)]
 struct Clock {
-    course: Course,
+    interval: TimedInterval,
     victim: Option<NodeNo>,
     from: EventWatch,
     to: EventWatch,
@@ -59,13 +59,13 @@ struct Clock {
 }
 
 impl Clock {
-    fn new(course: Course) -> Clock {
+    fn new(course: TimedInterval) -> Clock {
         let victim = match course.victim {
             Victim::Node(node) => Some(node),
             Victim::First(_) | Victim::Suspect => None,
         };
         Clock {
-            course,
+            interval: course,
             victim,
             from: EventWatch::new(course.from),
             to: EventWatch::new(course.to),
@@ -76,11 +76,11 @@ impl Clock {
 
     /// Determines the victim from a change, unless it is already known.
     fn look_for_victim(&mut self, change: Measurable, view: &View) {
-        let found = match (self.course.victim, change) {
-            (Victim::First(deed), Measurable::Deed(done, Some(node))) if deed == done => Some(node),
-            (Victim::Suspect, Measurable::Turn(turn, _, Some(about))) => {
-                let is_asked = matches!(self.course.to, Event::Turn(asked, _) if asked == turn);
-                view.named(about).filter(|_| is_asked && self.begun.is_some())
+        let found = match (self.interval.victim, change) {
+            (Victim::First(action), Measurable::Action(done, Some(node))) if action == done => Some(node),
+            (Victim::Suspect, Measurable::NodeChange(kind, _, Some(about))) => {
+                let is_wanted = matches!(self.interval.to, Event::Turn(wanted, _) if wanted == kind);
+                view.named(about).filter(|_| is_wanted && self.begun.is_some())
             }
             _ => None,
         };
@@ -89,17 +89,17 @@ impl Clock {
 
     /// Returns false if the measure names a victim and the change is an action on a different
     /// target.
-    fn is_meant(&self, change: Measurable) -> bool {
-        match (self.course.victim, change) {
-            (Victim::Node(node), Measurable::Deed(_, done)) => done == Some(node),
+    fn may_start(&self, change: Measurable) -> bool {
+        match (self.interval.victim, change) {
+            (Victim::Node(node), Measurable::Action(_, done)) => done == Some(node),
             _ => true,
         }
     }
 
-    fn hear(&mut self, change: Measurable, view: &View, at: Time) {
+    fn observe(&mut self, change: Measurable, view: &View, at: Time) {
         self.look_for_victim(change, view);
-        let may_begin = self.begun.is_none() || self.from.event == Event::Deed(Deed::Meet);
-        if may_begin && self.is_meant(change) && self.from.sees(change, view, self.victim) {
+        let may_begin = self.begun.is_none() || self.from.event == Event::Deed(MeasuredAction::Meet);
+        if may_begin && self.may_start(change) && self.from.sees(change, view, self.victim) {
             self.begun = Some(at);
             self.ended = None;
             self.to = EventWatch::new(self.to.event);
@@ -112,8 +112,8 @@ impl Clock {
         Some(self.ended?.since(self.begun?))
     }
 
-    fn is_about(&self, deed: Deed) -> bool {
-        [self.course.from, self.course.to].contains(&Event::Deed(deed))
+    fn is_about(&self, action: MeasuredAction) -> bool {
+        [self.interval.from, self.interval.to].contains(&Event::Deed(action))
     }
 }
 
@@ -122,46 +122,46 @@ impl Clock {
 struct EventWatch {
     event: Event,
     /// True once any node has made the change. Only then can the event hold for all nodes.
-    turned: bool,
+    has_started: bool,
     /// The node that failed the previous check, which is checked first next time.
-    suspect: NodeNo,
+    last_failed: NodeNo,
 }
 
 impl EventWatch {
     fn new(event: Event) -> EventWatch {
-        EventWatch { event, turned: false, suspect: NodeNo(0) }
+        EventWatch { event, has_started: false, last_failed: NodeNo(0) }
     }
 
     /// Returns true if the change completes the event.
     fn sees(&mut self, change: Measurable, view: &View, victim: Option<NodeNo>) -> bool {
         match self.event {
-            Event::Deed(deed) => match change {
-                Measurable::Deed(done, Some(node))
-                    if matches!(done, Deed::Restart | Deed::Resume) =>
+            Event::Deed(action) => match change {
+                Measurable::Action(done, Some(node))
+                    if matches!(done, MeasuredAction::Restart | MeasuredAction::Resume) =>
                 {
-                    deed == done && Some(node) == victim
+                    action == done && Some(node) == victim
                 }
-                Measurable::Deed(done, _) => deed == done,
+                Measurable::Action(done, _) => action == done,
                 _ => false,
             },
             Event::Known => self.all(view, |node| knows_all(view, node)),
-            Event::Turn(turn, who) => {
-                let turned = match change {
-                    Measurable::Turn(taken, node, about) => {
-                        let concerns = !turn.is_about_victim()
+            Event::Turn(kind, who) => {
+                let changed_node = match change {
+                    Measurable::NodeChange(taken, node, about) => {
+                        let concerns = !kind.is_about_victim()
                             || about.is_some()
                                 && about == victim.and_then(|one| view.node(one).name());
-                        (taken == turn && concerns).then_some(node)
+                        (taken == kind && concerns).then_some(node)
                     }
                     _ => None,
                 };
                 match who {
-                    Who::First => turned.is_some(),
-                    Who::Node(node) => turned == Some(node),
-                    Who::Victim => turned.is_some() && turned == victim,
+                    Who::First => changed_node.is_some(),
+                    Who::Node(node) => changed_node == Some(node),
+                    Who::Victim => changed_node.is_some() && changed_node == victim,
                     Who::Last => {
-                        self.turned |= turned.is_some();
-                        self.turned && self.all(view, |node| stands(view, turn, node, victim))
+                        self.has_started |= changed_node.is_some();
+                        self.has_started && self.all(view, |node| is_in_effect(view, kind, node, victim))
                     }
                 }
             }
@@ -169,12 +169,12 @@ impl EventWatch {
     }
 
     fn all(&mut self, view: &View, holds: impl Fn(NodeNo) -> bool) -> bool {
-        if !holds(self.suspect) {
+        if !holds(self.last_failed) {
             return false;
         }
         match view.nodes().map(|(node, _)| node).find(|&node| !holds(node)) {
             Some(node) => {
-                self.suspect = node;
+                self.last_failed = node;
                 false
             }
             None => true,

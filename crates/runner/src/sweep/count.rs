@@ -1,7 +1,7 @@
 //! Measures that are counts rather than durations, such as lost writes, failovers, packets and slot
 //! downtime.
 
-use crate::runner::record::{Record, Sink, What};
+use crate::runner::record::{Record, Sink, RecordEvent};
 use crate::sweep::measure::BadMeasure;
 use crate::sweep::service::ServedTime;
 use sim_engine::workload::{Figure, Summary};
@@ -92,7 +92,7 @@ impl Count {
         }
         let (name, figure) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
         let names: Vec<&str> =
-            plan.workloads.iter().map(|its| its.settings.name.as_str()).collect();
+            plan.workloads.iter().map(|workload| workload.settings.name.as_str()).collect();
         let is_known = names.contains(&name);
         let found = Figure::ALL.iter().find(|(known, _)| *known == figure);
         match found {
@@ -125,13 +125,13 @@ impl Count {
     /// Returns the count's value at the end of a run.
     pub(super) fn read(
         &self,
-        books: &WriteCounts,
+        writes: &WriteCounts,
         service: &ServedTime,
         stats: &Stats,
     ) -> Option<u64> {
         match self {
             Count::Total(Total::LostWrites) => {
-                Some(books.0.iter().map(|its| its.losses.len() as u64).sum())
+                Some(writes.0.iter().map(|summary| summary.losses.len() as u64).sum())
             }
             Count::Total(Total::Failovers) => Some(service.failovers()),
             Count::Total(Total::SlotSeconds) => service.slot_seconds(),
@@ -139,7 +139,7 @@ impl Count {
             Count::Total(Total::Packets) => Some(stats.packets()),
             Count::Total(Total::Bytes) => Some(stats.bytes),
             Count::Workload(name, figure) => {
-                books.0.iter().find(|its| its.name == *name).map(|its| its.figure(*figure))
+                writes.0.iter().find(|summary| summary.name == *name).map(|summary| summary.figure(*figure))
             }
         }
     }
@@ -151,7 +151,7 @@ pub struct WriteCounts(Vec<Summary>);
 
 impl Sink for WriteCounts {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
-        if let What::Workload(outcome) = &record.what {
+        if let RecordEvent::Workload(outcome) = &record.what {
             self.0.push(outcome.summary.clone());
         }
         ControlFlow::Continue(())

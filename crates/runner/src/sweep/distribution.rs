@@ -64,7 +64,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_percentile_is_a_value_that_has_occurred() {
+    fn percentile_is_an_observed_value() {
         let ten: Distribution = [7, 3, 9, 1, 5, 10, 2, 8, 4, 6].into_iter().map(Span).collect();
         let at = |per_cent| ten.percentile(per_cent).unwrap().0;
         assert_eq!([0, 50, 90, 99, 100].map(at), [1, 5, 9, 9, 10]);
@@ -77,7 +77,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn percentiles_lie_where_they_should(values in prop::collection::vec(0_u64..1_000, 1..300), per_cent in 0_usize..=100) {
+        fn percentile_matches_its_rank(values in prop::collection::vec(0_u64..1_000, 1..300), per_cent in 0_usize..=100) {
             let all: Distribution = values.iter().copied().map(Span).collect();
             let at = all.percentile(per_cent).unwrap().0;
             let below = values.iter().filter(|&&value| value < at).count();

@@ -9,7 +9,7 @@ use sim_scenario::roster::Roster;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Event {
     /// An external action on the cluster.
-    Deed(Deed),
+    Deed(MeasuredAction),
     /// A state change on one or all nodes.
     Turn(NodeChange, Who),
     /// Every running node knows every other, and no handshake is in progress.
@@ -19,7 +19,7 @@ pub enum Event {
 /// An external action on the cluster. Actions that end or pause a process also determine the
 /// victim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Deed {
+pub enum MeasuredAction {
     /// A process dies abruptly from SIGKILL, SIGSEGV or a power failure.
     Crash,
     /// A process receives SIGKILL.
@@ -77,22 +77,22 @@ pub enum Who {
 }
 
 /// The keyword for each action.
-pub const DEEDS: [(&str, Deed); 11] = [
-    ("crash", Deed::Crash),
-    ("kill", Deed::Kill),
-    ("segfault", Deed::Segfault),
-    ("stop", Deed::Stop),
-    ("pause", Deed::Pause),
-    ("resume", Deed::Resume),
-    ("restart", Deed::Restart),
-    ("partition", Deed::Partition),
-    ("heal", Deed::Heal),
-    ("command", Deed::Command),
-    ("meet", Deed::Meet),
+pub const ACTIONS: [(&str, MeasuredAction); 11] = [
+    ("crash", MeasuredAction::Crash),
+    ("kill", MeasuredAction::Kill),
+    ("segfault", MeasuredAction::Segfault),
+    ("stop", MeasuredAction::Stop),
+    ("pause", MeasuredAction::Pause),
+    ("resume", MeasuredAction::Resume),
+    ("restart", MeasuredAction::Restart),
+    ("partition", MeasuredAction::Partition),
+    ("heal", MeasuredAction::Heal),
+    ("command", MeasuredAction::Command),
+    ("meet", MeasuredAction::Meet),
 ];
 
 /// The keyword for each state change, with its default node selector.
-pub const TURNS: [(&str, NodeChange, Who); 7] = [
+pub const NODE_CHANGES: [(&str, NodeChange, Who); 7] = [
     ("pfail", NodeChange::Pfail, Who::First),
     ("fail", NodeChange::Fail, Who::First),
     ("cleared", NodeChange::Cleared, Who::Last),
@@ -107,8 +107,8 @@ pub const KNOWN: &str = "known";
 
 /// Returns all keywords that an event can start with.
 pub fn words() -> impl Iterator<Item = &'static str> + Clone {
-    let turns = TURNS.iter().map(|(word, ..)| *word);
-    DEEDS.iter().map(|(word, _)| *word).chain(turns).chain([KNOWN])
+    let changes = NODE_CHANGES.iter().map(|(word, ..)| *word);
+    ACTIONS.iter().map(|(word, _)| *word).chain(changes).chain([KNOWN])
 }
 
 impl Event {
@@ -117,16 +117,16 @@ impl Event {
         let mut words = text.split_whitespace();
         let first = words.next().unwrap_or_default();
         let rest: Vec<&str> = words.collect();
-        if let Some(&(_, turn, usual)) = TURNS.iter().find(|(word, ..)| *word == first) {
-            let who = if rest.is_empty() { usual } else { who(text, &rest, roster)? };
-            return turn.allows(who).then_some(Event::Turn(turn, who)).ok_or_else(|| {
+        if let Some(&(_, change, default)) = NODE_CHANGES.iter().find(|(word, ..)| *word == first) {
+            let who = if rest.is_empty() { default } else { who(text, &rest, roster)? };
+            return change.allows(who).then_some(Event::Turn(change, who)).ok_or_else(|| {
                 let message = format!("`{text}`: invalid node selector for `{first}`");
-                BadMeasure { message, hint: turn.choices(first) }
+                BadMeasure { message, hint: change.choices(first) }
             });
         }
-        let deed = DEEDS.iter().find(|(word, _)| *word == first);
-        let event = match (deed, first) {
-            (Some(&(_, deed)), _) => Event::Deed(deed),
+        let action = ACTIONS.iter().find(|(word, _)| *word == first);
+        let event = match (action, first) {
+            (Some(&(_, action)), _) => Event::Deed(action),
             (None, KNOWN) => Event::Known,
             (None, _) => return Err(BadMeasure::unknown_event(first)),
         };
@@ -140,10 +140,10 @@ impl Event {
 
 /// Returns the action for a keyword if it ends or pauses a process, and can therefore name a
 /// victim.
-pub(super) fn victims_deed(word: &str) -> Option<Deed> {
-    let deed = DEEDS.iter().find(|(known, _)| *known == word)?.1;
-    let ends = [Deed::Crash, Deed::Kill, Deed::Segfault, Deed::Stop, Deed::Pause];
-    ends.contains(&deed).then_some(deed)
+pub(super) fn action_with_victim(word: &str) -> Option<MeasuredAction> {
+    let action = ACTIONS.iter().find(|(known, _)| *known == word)?.1;
+    let ends = [MeasuredAction::Crash, MeasuredAction::Kill, MeasuredAction::Segfault, MeasuredAction::Stop, MeasuredAction::Pause];
+    ends.contains(&action).then_some(action)
 }
 
 /// Looks up a node by name.

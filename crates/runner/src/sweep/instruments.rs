@@ -20,7 +20,7 @@ pub struct Instruments {
 impl Instruments {
     /// Creates the observers that `measures` need.
     pub fn new(measures: &[Measure]) -> Instruments {
-        let course = |measure: &Measure| match measure.quantity {
+        let interval = |measure: &Measure| match measure.quantity {
             Quantity::Time(course) => Some(course),
             Quantity::Count(_) => None,
         };
@@ -28,10 +28,10 @@ impl Instruments {
             Quantity::Time(_) => None,
             Quantity::Count(count) => Some(count.needs_service()),
         };
-        let looks = measures.iter().filter_map(count).max();
+        let tracks_slots = measures.iter().filter_map(count).max();
         Instruments {
-            clocks: Clocks::new(measures.iter().filter_map(course)),
-            service: looks.map(ServedTime::new),
+            clocks: Clocks::new(measures.iter().filter_map(interval)),
+            service: tracks_slots.map(ServedTime::new),
         }
     }
 
@@ -39,17 +39,17 @@ impl Instruments {
     pub fn read(
         &mut self,
         measures: &[Measure],
-        books: &WriteCounts,
+        writes: &WriteCounts,
         stats: &Stats,
     ) -> Vec<Option<u64>> {
         let mut times = self.clocks.read().into_iter();
         if let Some(service) = &mut self.service {
             service.count_until(stats.time);
         }
-        let count = |count: &Count| count.read(books, self.service.as_ref()?, stats);
+        let count = |count: &Count| count.read(writes, self.service.as_ref()?, stats);
         let value = |measure: &Measure| match &measure.quantity {
             Quantity::Time(_) => times.next().flatten().map(Span::as_micros),
-            Quantity::Count(asked) => count(asked),
+            Quantity::Count(counter) => count(counter),
         };
         measures.iter().map(value).collect()
     }

@@ -2,8 +2,8 @@
 //! `FROM -> TO`.
 
 use crate::sweep::count::{self, Count, Unit};
-use crate::sweep::event::{self, Deed, Event, Who};
-use crate::sweep::script::{MeasuredScript, absence};
+use crate::sweep::event::{self, MeasuredAction, Event, Who};
+use crate::sweep::script::{MeasuredScript, missing_action_error};
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
 use sim_scenario::suggest;
@@ -21,14 +21,14 @@ pub struct Measure {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Quantity {
     /// The time between two events.
-    Time(Course),
+    Time(TimedInterval),
     /// A count over the whole run.
     Count(Count),
 }
 
 /// The two events that delimit a time measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Course {
+pub struct TimedInterval {
     /// The event that starts the measurement.
     pub from: Event,
     /// The event that ends the measurement.
@@ -41,7 +41,7 @@ pub struct Course {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Victim {
     /// The first node that this action targets.
-    First(Deed),
+    First(MeasuredAction),
     /// A specific node.
     Node(NodeNo),
     /// The first node that a peer flags or clears after the start event.
@@ -73,16 +73,16 @@ pub struct BadMeasure {
 impl BadMeasure {
     fn unknown(name: &str) -> BadMeasure {
         let names = NAMED.iter().map(|(name, _)| *name).chain(count::names());
-        let mut bad = BadMeasure::none_of("measure", name, &names.collect::<Vec<_>>());
+        let mut bad = BadMeasure::not_one_of("measure", name, &names.collect::<Vec<_>>());
         bad.hint += ", or `FROM -> TO`";
         bad
     }
 
     pub(crate) fn unknown_event(word: &str) -> BadMeasure {
-        BadMeasure::none_of("event", word, &event::words().collect::<Vec<_>>())
+        BadMeasure::not_one_of("event", word, &event::words().collect::<Vec<_>>())
     }
 
-    fn none_of(what: &str, word: &str, all: &[&str]) -> BadMeasure {
+    fn not_one_of(what: &str, word: &str, all: &[&str]) -> BadMeasure {
         let near = suggest::nearest(word, all.iter().copied());
         let near = near.map_or_else(String::new, |near| format!("did you mean `{near}`? "));
         let hint = format!("{near}expected one of: {}", all.join(", "));
@@ -105,9 +105,9 @@ impl Measure {
         let Some((from, to)) = spelled.split_once("->") else {
             return Err(BadMeasure::unknown(&name));
         };
-        let course = Course::parse(from.trim(), to.trim(), plan)?;
-        course.must_be_possible(&name, plan)?;
-        Ok(Measure { name, quantity: Quantity::Time(course) })
+        let interval = TimedInterval::parse(from.trim(), to.trim(), plan)?;
+        interval.check_possible(&name, plan)?;
+        Ok(Measure { name, quantity: Quantity::Time(interval) })
     }
 
     /// Like [`Measure::parse`], but also accepts `each kill -> fail`, which expands to one measure
@@ -121,13 +121,13 @@ impl Measure {
         };
         let rest = rest.trim_start();
         let (word, to) = rest.split_once("->").unwrap_or((rest, ""));
-        let deed = event::victims_deed(word.trim()).ok_or_else(|| BadMeasure {
+        let action = event::action_with_victim(word.trim()).ok_or_else(|| BadMeasure {
             message: format!("`{}`: expected a process fault after `each`", text.trim()),
             hint: "for example `each kill -> fail last`".to_owned(),
         })?;
-        let victims = MeasuredScript { plan }.victims(deed);
+        let victims = MeasuredScript { plan }.victims(action);
         if victims.is_empty() {
-            let (problem, hint) = absence(deed);
+            let (problem, hint) = missing_action_error(action);
             let message = format!("`{}`: {problem} in this scenario (only explicitly named nodes count)", text.trim());
             return Err(BadMeasure { message, hint: hint.to_owned() });
         }
@@ -153,45 +153,45 @@ impl Measure {
     }
 }
 
-impl Course {
-    fn parse(from: &str, to: &str, plan: &Plan) -> Result<Course, BadMeasure> {
+impl TimedInterval {
+    fn parse(from: &str, to: &str, plan: &Plan) -> Result<TimedInterval, BadMeasure> {
         let to = Event::parse(to, &plan.roster)?;
         // The start event may name its victim, as in `kill 7000`.
         if let Some((word, node)) = from.split_once(' ')
-            && event::victims_deed(word).is_some()
+            && event::action_with_victim(word).is_some()
             && node.starts_with(|c: char| c.is_ascii_digit() || c == '[')
         {
             let node = event::node(from, node.trim(), &plan.roster)?;
             let from = Event::parse(word, &plan.roster)?;
-            return Ok(Course { from, to, victim: Victim::Node(node) });
+            return Ok(TimedInterval { from, to, victim: Victim::Node(node) });
         }
         let from = Event::parse(from, &plan.roster)?;
         let victim = match from {
-            Event::Deed(deed @ (Deed::Kill | Deed::Segfault | Deed::Stop | Deed::Pause)) => {
-                Victim::First(deed)
+            Event::Deed(action @ (MeasuredAction::Kill | MeasuredAction::Segfault | MeasuredAction::Stop | MeasuredAction::Pause)) => {
+                Victim::First(action)
             }
-            Event::Deed(Deed::Resume) => Victim::First(Deed::Pause),
-            Event::Deed(Deed::Crash | Deed::Restart) => Victim::First(Deed::Crash),
-            _ if MeasuredScript { plan }.holds(Deed::Crash) => Victim::First(Deed::Crash),
+            Event::Deed(MeasuredAction::Resume) => Victim::First(MeasuredAction::Pause),
+            Event::Deed(MeasuredAction::Crash | MeasuredAction::Restart) => Victim::First(MeasuredAction::Crash),
+            _ if MeasuredScript { plan }.contains(MeasuredAction::Crash) => Victim::First(MeasuredAction::Crash),
             _ => Victim::Suspect,
         };
-        Ok(Course { from, to, victim })
+        Ok(TimedInterval { from, to, victim })
     }
 
-    fn must_be_possible(&self, name: &str, plan: &Plan) -> Result<(), BadMeasure> {
+    fn check_possible(&self, name: &str, plan: &Plan) -> Result<(), BadMeasure> {
         let script = MeasuredScript { plan };
         for event in [self.from, self.to] {
             let needed = match (event, self.victim) {
-                (Event::Deed(deed), _) => Some(deed),
-                (Event::Turn(turn, who), Victim::First(deed))
-                    if turn.is_about_victim() || who == Who::Victim =>
+                (Event::Deed(action), _) => Some(action),
+                (Event::Turn(change, who), Victim::First(action))
+                    if change.is_about_victim() || who == Who::Victim =>
                 {
-                    Some(deed)
+                    Some(action)
                 }
                 _ => None,
             };
-            if let Some(deed) = needed.filter(|deed| !script.holds(*deed)) {
-                let (problem, hint) = absence(deed);
+            if let Some(action) = needed.filter(|action| !script.contains(*action)) {
+                let (problem, hint) = missing_action_error(action);
                 let message = format!("`{name}`: {problem} in this scenario");
                 return Err(BadMeasure { message, hint: hint.to_owned() });
             }

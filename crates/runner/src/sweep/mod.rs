@@ -27,7 +27,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 pub use crate::sweep::count::{Count, TOTALS, Total, Unit};
 pub use crate::sweep::distribution::Distribution;
 pub use crate::sweep::event::Event;
-pub use crate::sweep::measure::{BadMeasure, Course, Measure, NAMED, Quantity, Victim};
+pub use crate::sweep::measure::{BadMeasure, TimedInterval, Measure, NAMED, Quantity, Victim};
 pub use crate::sweep::seeds::{BadSeeds, Seeds};
 
 use crate::runner::record::Ending;
@@ -98,16 +98,16 @@ impl Sweep<'_> {
         self.run_paced(seed, ends_at_rest, None)
     }
 
-    /// Runs the scenario with one seed. Returns `None` if `goes_on` returns false before the run
+    /// Runs the scenario with one seed. Returns `None` if `should_continue` returns false before the run
     /// ends.
-    fn run_unless_cancelled(&self, seed: Seed, goes_on: &dyn Fn() -> bool) -> Option<Run> {
+    fn run_unless_cancelled(&self, seed: Seed, should_continue: &dyn Fn() -> bool) -> Option<Run> {
         let mut next_check = Time::ZERO + CANCEL_CHECK;
         let mut pacer = |stage: &mut Stage| {
             if stage.now() < next_check {
                 return ControlFlow::Continue(());
             }
             next_check = stage.now() + CANCEL_CHECK;
-            if goes_on() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            if should_continue() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         };
         Some(self.run_paced(seed, true, Some(&mut pacer)))
             .filter(|run| run.ending != Ending::Unheard)
@@ -119,11 +119,11 @@ impl Sweep<'_> {
         let instruments = Rc::new(RefCell::new(Instruments::new(self.measures)));
         let options =
             Options { seed: Some(seed), without_logs: true, ends_at_rest, ..Options::default() };
-        let mut books = WriteCounts::default();
+        let mut writes = WriteCounts::default();
         let observer = Box::new(Rc::clone(&instruments));
-        let finished = runner::run_paced(self.plan, &options, &mut books, Some(observer), pacer);
+        let finished = runner::run_paced(self.plan, &options, &mut writes, Some(observer), pacer);
         let summary = finished.summary;
-        let values = instruments.borrow_mut().read(self.measures, &books, &summary.stats);
+        let values = instruments.borrow_mut().read(self.measures, &writes, &summary.stats);
         Run { seed, ending: summary.ending, failure: summary.failure.map(Box::new), values }
     }
 
@@ -139,7 +139,7 @@ impl Sweep<'_> {
         self.run_while(threads, &|| true, done)
     }
 
-    /// Like [`Sweep::run`], but stops early once `goes_on` returns false. The results then cover a
+    /// Like [`Sweep::run`], but stops early once `should_continue` returns false. The results then cover a
     /// contiguous prefix of the seeds.
     ///
     /// # Errors
@@ -147,7 +147,7 @@ impl Sweep<'_> {
     pub fn run_while(
         &self,
         threads: NonZeroUsize,
-        goes_on: &(dyn Fn() -> bool + Sync),
+        should_continue: &(dyn Fn() -> bool + Sync),
         done: &(dyn Fn() + Sync),
     ) -> Result<Results, NoThreads> {
         let pool = rayon::ThreadPoolBuilder::new()
@@ -156,19 +156,19 @@ impl Sweep<'_> {
             .map_err(|cause| NoThreads { threads, cause })?;
         // Each thread repeatedly claims the next unclaimed seed.
         let next = AtomicUsize::new(0);
-        let place = || goes_on().then(|| next.fetch_add(1, Ordering::Relaxed));
-        let some = |_: rayon::BroadcastContext<'_>| {
-            let places = std::iter::from_fn(place).take_while(|place| *place < self.seeds.count());
-            let runs = places.map_while(|place| {
-                let run = self.run_unless_cancelled(self.seeds.at(place), goes_on)?;
+        let claim_index = || should_continue().then(|| next.fetch_add(1, Ordering::Relaxed));
+        let worker = |_: rayon::BroadcastContext<'_>| {
+            let indices = std::iter::from_fn(claim_index).take_while(|index| *index < self.seeds.count());
+            let runs = indices.map_while(|index| {
+                let run = self.run_unless_cancelled(self.seeds.at(index), should_continue)?;
                 done();
-                Some((place, run))
+                Some((index, run))
             });
             runs.collect::<Vec<(usize, Run)>>()
         };
-        let mut runs: Vec<(usize, Run)> = pool.broadcast(some).into_iter().flatten().collect();
-        runs.sort_unstable_by_key(|(place, _)| *place);
-        let without_gap = runs.into_iter().enumerate().take_while(|(at, (place, _))| at == place);
+        let mut runs: Vec<(usize, Run)> = pool.broadcast(worker).into_iter().flatten().collect();
+        runs.sort_unstable_by_key(|(index, _)| *index);
+        let without_gap = runs.into_iter().enumerate().take_while(|(at, (index, _))| at == index);
         let runs = without_gap.map(|(_, (_, run))| run).collect();
         Ok(Results { measures: self.measures.to_vec(), runs })
     }
@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sweep_that_is_interrupted_has_the_first_seeds() {
+    fn interrupted_sweep_returns_a_prefix_of_the_seeds() {
         let text = "[cluster]\nmasters = 1\nformed = true\n[script]\nsteps = ['wait 1s']";
         let plan = sim_scenario::load("short", text.as_bytes(), &[]).expect("valid scenario");
         let sweep = Sweep { plan: &plan, measures: &[], seeds: "5..99".parse().expect("seeds") };
@@ -210,15 +210,15 @@ mod tests {
         let count = || {
             done.fetch_add(1, Ordering::Relaxed);
         };
-        let goes_on = || done.load(Ordering::Relaxed) < 10;
-        let results = sweep.run_while(threads, &goes_on, &count).expect("threads");
+        let should_continue = || done.load(Ordering::Relaxed) < 10;
+        let results = sweep.run_while(threads, &should_continue, &count).expect("threads");
         assert!((10..=12).contains(&results.runs.len()), "{}", results.runs.len());
         assert!(results.runs.iter().zip(5..).all(|(run, seed)| run.seed == Seed(seed)));
     }
 
     #[test]
     #[ignore = "slow: cargo test --lib sweep:: -- --ignored"]
-    fn a_run_that_ends_at_rest_measures_what_the_whole_run_does() {
+    fn ending_early_does_not_change_measurements() {
         let scripts = [
             r#"["wait 5s..6s", "kill 7000", "wait 60s", "expect cluster ok", "expect nodes agree"]"#,
             r#"["wait 5s", "segfault 7000 7001", "wait 60s", "expect cluster ok"]"#,

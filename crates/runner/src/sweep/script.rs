@@ -1,6 +1,6 @@
 //! Inspects a scenario's steps to determine which measured actions can occur.
 
-use crate::sweep::event::Deed;
+use crate::sweep::event::MeasuredAction;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_engine::world::points::DeathKind;
@@ -8,23 +8,23 @@ use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, ProcessAction, Step};
 
 /// Returns the error message and hint for an action that never occurs in a scenario.
-pub(super) fn absence(deed: Deed) -> (&'static str, &'static str) {
-    match deed {
-        Deed::Crash => ("nothing crashes", "a crash is a `kill` or a `segfault` step"),
-        Deed::Kill => ("nothing is killed", "add a `kill` step, or measure from `crash`"),
-        Deed::Segfault => {
+pub(super) fn missing_action_error(action: MeasuredAction) -> (&'static str, &'static str) {
+    match action {
+        MeasuredAction::Crash => ("nothing crashes", "a crash is a `kill` or a `segfault` step"),
+        MeasuredAction::Kill => ("nothing is killed", "add a `kill` step, or measure from `crash`"),
+        MeasuredAction::Segfault => {
             ("nothing gets a SIGSEGV", "add a `segfault` step, or measure from `crash`")
         }
-        Deed::Stop => ("nothing is stopped", "add a `stop` step"),
-        Deed::Pause => ("nothing is paused", "add a `pause` step"),
-        Deed::Resume => ("nothing is resumed", "add a `resume` step"),
-        Deed::Restart => ("no crashed node is started again", "add a `restart` step"),
-        Deed::Partition => ("the network is never cut", "add a `partition` or a `cut` step"),
-        Deed::Heal => ("the network is never healed", "add a `heal` step"),
-        Deed::Command => {
+        MeasuredAction::Stop => ("nothing is stopped", "add a `stop` step"),
+        MeasuredAction::Pause => ("nothing is paused", "add a `pause` step"),
+        MeasuredAction::Resume => ("nothing is resumed", "add a `resume` step"),
+        MeasuredAction::Restart => ("no crashed node is started again", "add a `restart` step"),
+        MeasuredAction::Partition => ("the network is never cut", "add a `partition` or a `cut` step"),
+        MeasuredAction::Heal => ("the network is never healed", "add a `heal` step"),
+        MeasuredAction::Command => {
             ("no command changes the cluster", "add one, such as `redis-cli … cluster failover`")
         }
-        Deed::Meet => ("no node meets another", "add a `redis-cli … cluster meet …` step"),
+        MeasuredAction::Meet => ("no node meets another", "add a `redis-cli … cluster meet …` step"),
     }
 }
 
@@ -59,9 +59,9 @@ const CHANGES: [&str; 20] = [
 
 impl MeasuredScript<'_> {
     /// Returns the nodes that steps explicitly target with this action, in script order.
-    pub(super) fn victims(&self, deed: Deed) -> Vec<NodeNo> {
+    pub(super) fn victims(&self, action: MeasuredAction) -> Vec<NodeNo> {
         let mut victims = Vec::new();
-        for step in self.plan.steps.iter().filter(|step| does(step, deed)) {
+        for step in self.plan.steps.iter().filter(|step| does(step, action)) {
             let nodes = match &step.step {
                 Step::Process(_, nodes) => nodes.clone(),
                 Step::RestartAt(node, _) => vec![*node],
@@ -76,13 +76,13 @@ impl MeasuredScript<'_> {
     }
 
     /// Returns true if some step appears to perform this action.
-    pub(super) fn holds(&self, deed: Deed) -> bool {
+    pub(super) fn contains(&self, action: MeasuredAction) -> bool {
         let steps = &self.plan.steps;
-        if deed == Deed::Restart {
-            let crash = steps.iter().position(|step| does(step, Deed::Crash));
+        if action == MeasuredAction::Restart {
+            let crash = steps.iter().position(|step| does(step, MeasuredAction::Crash));
             return crash.is_some_and(|at| steps[at..].iter().any(starts));
         }
-        steps.iter().any(|step| does(step, deed))
+        steps.iter().any(|step| does(step, action))
     }
 }
 
@@ -94,47 +94,47 @@ fn starts(step: &PlannedStep) -> bool {
     )
 }
 
-fn does(step: &PlannedStep, deed: Deed) -> bool {
+fn does(step: &PlannedStep, deed: MeasuredAction) -> bool {
     match (&step.step, deed) {
-        (Step::Process(ProcessAction::PowerOff, _), Deed::Crash) => true,
+        (Step::Process(ProcessAction::PowerOff, _), MeasuredAction::Crash) => true,
         (Step::Disturb(faults), _) => faults.iter().any(|fault| is(fault, deed)),
-        (Step::Pattern(_), _) => deed == Deed::Partition,
-        (_, Deed::Crash) => does(step, Deed::Kill) || does(step, Deed::Segfault),
-        (Step::Process(action, _), Deed::Kill) => *action == ProcessAction::Kill,
-        (Step::Process(action, _), Deed::Segfault) => *action == ProcessAction::Segfault,
-        (Step::Process(action, _), Deed::Stop) => {
+        (Step::Pattern(_), _) => deed == MeasuredAction::Partition,
+        (_, MeasuredAction::Crash) => does(step, MeasuredAction::Kill) || does(step, MeasuredAction::Segfault),
+        (Step::Process(action, _), MeasuredAction::Kill) => *action == ProcessAction::Kill,
+        (Step::Process(action, _), MeasuredAction::Segfault) => *action == ProcessAction::Segfault,
+        (Step::Process(action, _), MeasuredAction::Stop) => {
             matches!(action, ProcessAction::Stop | ProcessAction::Restart | ProcessAction::Reboot)
         }
-        (Step::RestartAt(..), Deed::Stop) => true,
-        (Step::Process(action, _), Deed::Pause) => *action == ProcessAction::Pause,
-        (Step::Process(action, _), Deed::Resume) => *action == ProcessAction::Resume,
-        (Step::Command(_), Deed::Segfault) => says(step, &["segfault"]),
-        (Step::Command(_) | Step::Send(_), Deed::Meet) => {
-            says(step, &["meet", "create", "add-node"])
+        (Step::RestartAt(..), MeasuredAction::Stop) => true,
+        (Step::Process(action, _), MeasuredAction::Pause) => *action == ProcessAction::Pause,
+        (Step::Process(action, _), MeasuredAction::Resume) => *action == ProcessAction::Resume,
+        (Step::Command(_), MeasuredAction::Segfault) => mentions(step, &["segfault"]),
+        (Step::Command(_) | Step::Send(_), MeasuredAction::Meet) => {
+            mentions(step, &["meet", "create", "add-node"])
         }
-        (Step::Command(_) | Step::Send(_), Deed::Command) => says(step, &CHANGES),
+        (Step::Command(_) | Step::Send(_), MeasuredAction::Command) => mentions(step, &CHANGES),
         _ => false,
     }
 }
 
-fn is(fault: &Fault, deed: Deed) -> bool {
-    match (fault, deed) {
-        (Fault::Arm(..), Deed::Crash) => true,
-        (Fault::Arm(_, armed), Deed::Kill) => armed.blow == DeathKind::Kill,
-        (Fault::Partition(_) | Fault::Cut(_), Deed::Partition) => true,
-        (Fault::Heal, Deed::Heal) => true,
+fn is(fault: &Fault, action: MeasuredAction) -> bool {
+    match (fault, action) {
+        (Fault::Arm(..), MeasuredAction::Crash) => true,
+        (Fault::Arm(_, armed), MeasuredAction::Kill) => armed.blow == DeathKind::Kill,
+        (Fault::Partition(_) | Fault::Cut(_), MeasuredAction::Partition) => true,
+        (Fault::Heal, MeasuredAction::Heal) => true,
         _ => false,
     }
 }
 
 /// Returns true if a step's commands contain any of the words.
-fn says(step: &PlannedStep, words: &[&str]) -> bool {
+fn mentions(step: &PlannedStep, words: &[&str]) -> bool {
     let (sent, typed) = match &step.step {
         Step::Command(Command::RedisCli(cli)) => (cli.words.clone(), &cli.typed[..]),
         Step::Send(inquiry) => (inquiry.command_at(0).collect(), &[][..]),
         _ => return false,
     };
     let lines = typed.iter().flat_map(|line| line.text.split_whitespace());
-    let mut said = sent.iter().map(String::as_str).chain(lines);
-    said.any(|said| words.iter().any(|word| said.eq_ignore_ascii_case(word)))
+    let mut arguments = sent.iter().map(String::as_str).chain(lines);
+    arguments.any(|argument| words.iter().any(|word| argument.eq_ignore_ascii_case(word)))
 }

@@ -56,8 +56,8 @@ impl Seeds {
 
     /// Returns the seed at a zero-based index.
     #[must_use]
-    pub fn at(self, place: usize) -> Seed {
-        Seed(self.first + place as u64)
+    pub fn at(self, index: usize) -> Seed {
+        Seed(self.first + index as u64)
     }
 }
 
@@ -114,25 +114,25 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_range_says_why() {
-        let said = |text: &str| text.parse::<Seeds>().unwrap_err().to_string();
-        assert_eq!(said(""), "a seed is missing; expected an inclusive range such as `0..999`");
-        assert_eq!(said("3.."), said(".."));
-        assert_eq!(said("..3"), said(""));
-        assert_eq!(said("9..3"), "9 is greater than 3; did you mean `3..9`?");
-        assert_eq!(said("0..=9"), "`=9` is not a seed; expected an inclusive range such as `0..999`");
-        assert_eq!(said("-1..3"), "`-1` is not a seed; expected an inclusive range such as `0..999`");
+    fn invalid_ranges_have_helpful_errors() {
+        let error = |text: &str| text.parse::<Seeds>().unwrap_err().to_string();
+        assert_eq!(error(""), "a seed is missing; expected an inclusive range such as `0..999`");
+        assert_eq!(error("3.."), error(".."));
+        assert_eq!(error("..3"), error(""));
+        assert_eq!(error("9..3"), "9 is greater than 3; did you mean `3..9`?");
+        assert_eq!(error("0..=9"), "`=9` is not a seed; expected an inclusive range such as `0..999`");
+        assert_eq!(error("-1..3"), "`-1` is not a seed; expected an inclusive range such as `0..999`");
         assert_eq!(
-            said("0..18446744073709551616"),
+            error("0..18446744073709551616"),
             "`18446744073709551616` is too large; the largest seed is 18446744073709551615"
         );
-        assert_eq!(said("0..18446744073709551615"), "too many seeds; at most 10000000");
+        assert_eq!(error("0..18446744073709551615"), "too many seeds; at most 10000000");
         assert_eq!("0..9999999".parse::<Seeds>().unwrap().count(), 10_000_000);
     }
 
     proptest! {
         #[test]
-        fn reading_seeds_never_panics(text in "[0-9.=+ -]{0,24}") {
+        fn parsing_seeds_never_panics(text in "[0-9.=+ -]{0,24}") {
             let _ = text.parse::<Seeds>().map(Seeds::count);
         }
     }

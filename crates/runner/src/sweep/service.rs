@@ -1,7 +1,7 @@
 //! Measures slot downtime and counts failovers.
 
 use sim_engine::world::served::{may_change, served_by};
-use sim_engine::world::{Observer, Record, View, Wants, What};
+use sim_engine::world::{Observer, Record, View, Wants, RecordPayload};
 use sim_node::effect::Notice;
 use sim_store::id::Ids;
 use sim_store::slot::SLOTS;
@@ -11,7 +11,7 @@ use sim_store::time::{Span, Time};
 #[derive(Debug, Default)]
 pub(super) struct ServedTime {
     /// Whether to track slot availability in addition to counting failovers.
-    looks: bool,
+    tracks_slots: bool,
     view: View,
     failovers: u64,
     begun: Option<Time>,
@@ -26,8 +26,8 @@ pub(super) struct ServedTime {
 }
 
 impl ServedTime {
-    pub(super) fn new(looks: bool) -> ServedTime {
-        ServedTime { looks, ..ServedTime::default() }
+    pub(super) fn new(tracks_slots: bool) -> ServedTime {
+        ServedTime { tracks_slots, ..ServedTime::default() }
     }
 
     /// Accounts for the time up to `now`. The last call is at the end of the run.
@@ -63,14 +63,14 @@ impl ServedTime {
 
 impl Observer for ServedTime {
     fn wants(&self) -> Wants {
-        if self.looks { View::FULL } else { View::BRIEF }
+        if self.tracks_slots { View::FULL } else { View::BRIEF }
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        if let What::Notice { notice: Notice::Promoted { .. }, .. } = record.what {
+        if let RecordPayload::Notice { notice: Notice::Promoted { .. }, .. } = record.what {
             self.failovers += 1;
         }
-        if !self.looks {
+        if !self.tracks_slots {
             return;
         }
         self.view.absorb(&record.what);

@@ -29,10 +29,10 @@ pub(super) static CLUSTER_INFO: LazyLock<Vec<(String, u64)>> = LazyLock::new(|| 
         .map(|kind| (format!("cluster_slots_{kind}"), u64::from(SLOTS)));
     let others = ["known_nodes", "size", "current_epoch", "my_epoch"]
         .map(|name| (format!("cluster_{name}"), u64::MAX));
-    let messages = ["sent", "received"].into_iter().flat_map(|way| {
+    let messages = ["sent", "received"].into_iter().flat_map(|direction| {
         let kinds = COUNTERS.iter().map(|name| format!("{name}_"));
         let kinds = kinds.chain([String::new()]);
-        kinds.map(move |kind| (format!("cluster_stats_messages_{kind}{way}"), u64::MAX))
+        kinds.map(move |kind| (format!("cluster_stats_messages_{kind}{direction}"), u64::MAX))
     });
     slots.into_iter().chain(others).chain(messages).collect()
 });

@@ -9,7 +9,7 @@ use super::*;
 use crate::parse;
 
 /// Asserts that a scenario survives a round trip, and returns its serialised text.
-fn written(name: &str, bytes: &[u8]) -> String {
+fn round_trip(name: &str, bytes: &[u8]) -> String {
     let read = |bytes: &[u8]| {
         parse(name, bytes, &[]).unwrap_or_else(|rejected| panic!("{}", rejected.render()))
     };
@@ -22,25 +22,25 @@ fn written(name: &str, bytes: &[u8]) -> String {
 }
 
 #[test]
-fn every_shipped_scenario_is_the_same_when_it_is_written_again() {
+fn shipped_scenarios_round_trip() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let folders = ["scenarios", "scenarios/redis-suite"].map(|folder| root.join(folder));
-    let files = folders.iter().flat_map(|folder| folder.read_dir().unwrap());
+    let directories = ["scenarios", "scenarios/redis-suite"].map(|dir| root.join(dir));
+    let files = directories.iter().flat_map(|dir| dir.read_dir().unwrap());
     let paths = files.map(|file| file.unwrap().path());
     let paths = paths.filter(|path| path.extension().is_some_and(|extension| extension == "toml"));
     let mut count = 0;
     for path in paths {
         let (name, bytes) = (path.display().to_string(), std::fs::read(&path).unwrap());
-        written(&name, &bytes);
+        round_trip(&name, &bytes);
         count += 1;
     }
     assert!(count > 50, "{count}");
 }
 
 #[test]
-fn a_file_says_only_what_is_given_in_the_order_of_the_manual() {
+fn serialisation_omits_unset_keys_and_keeps_the_documented_order() {
     let rich = include_bytes!("../../tests/data/rich.toml");
-    let text = written("rich.toml", rich);
+    let text = round_trip("rich.toml", rich);
     let (above, script) = text.split_once("[script]\n").unwrap();
     insta::assert_snapshot!(above);
     assert!(
@@ -51,7 +51,7 @@ fn a_file_says_only_what_is_given_in_the_order_of_the_manual() {
 }
 
 #[test]
-fn a_directive_cannot_be_given_twice() {
+fn duplicate_directive_fails_to_serialise() {
     let directive = |value: &str| Directive {
         name: Located::new("save".to_owned()),
         value: Located::new(value.to_owned()),
@@ -61,18 +61,18 @@ fn a_directive_cannot_be_given_twice() {
 }
 
 /// A strategy that yields `None` or one of `values`.
-fn given<T: Clone + std::fmt::Debug + 'static>(
+fn optional<T: Clone + std::fmt::Debug + 'static>(
     values: Vec<T>,
 ) -> impl Strategy<Value = Option<Located<T>>> {
     prop::option::of(select(values).prop_map(Located::new))
 }
 
 fn texts(values: &[&str]) -> impl Strategy<Value = Option<Located<String>>> + use<> {
-    given(values.iter().map(|text| (*text).to_owned()).collect())
+    optional(values.iter().map(|text| (*text).to_owned()).collect())
 }
 
-fn truth() -> impl Strategy<Value = Option<Located<bool>>> {
-    given(vec![true, false])
+fn optional_bool() -> impl Strategy<Value = Option<Located<bool>>> {
+    optional(vec![true, false])
 }
 
 fn directives() -> impl Strategy<Value = Directives> {
@@ -94,7 +94,7 @@ fn directives() -> impl Strategy<Value = Directives> {
 
 fn network() -> impl Strategy<Value = NetworkTable> {
     let times = (texts(&["200us..1ms", "5ms"]), texts(&["6us..14us"]), texts(&["5.15", "3.10"]));
-    (times, [truth(), truth(), truth(), truth()]).prop_map(|((latency, handshake, kernel), is)| {
+    (times, [optional_bool(), optional_bool(), optional_bool(), optional_bool()]).prop_map(|((latency, handshake, kernel), is)| {
         let [orphans, syn_back_off, back_off, nagle] = is;
         NetworkTable { latency, handshake, kernel, orphans, syn_back_off, back_off, nagle }
     })
@@ -108,7 +108,7 @@ fn node(port: u16) -> impl Strategy<Value = NodeTable> {
             "{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n"
         )),
     ];
-    (directives(), given(conf), texts(&["-20ms", "1s"]), texts(&["a", "b"]), given(vec![7, 8]))
+    (directives(), optional(conf), texts(&["-20ms", "1s"]), texts(&["a", "b"]), optional(vec![7, 8]))
         .prop_map(move |(config, nodes_conf, clock_offset, zone, pid)| NodeTable {
             port: Located::new(port),
             id: Some(Located::new(id.to_owned())),
@@ -123,11 +123,11 @@ fn node(port: u16) -> impl Strategy<Value = NodeTable> {
 
 fn defects() -> impl Strategy<Value = Option<Located<Vec<Located<String>>>>> {
     let names = ["half-is-a-majority", "votes-are-not-saved"].map(str::to_owned).map(Located::new);
-    given(vec![vec![], names[..1].to_vec(), names.to_vec()])
+    optional(vec![vec![], names[..1].to_vec(), names.to_vec()])
 }
 
 fn cluster() -> impl Strategy<Value = ClusterTable> {
-    (1_u32..4, given(vec![0, 1]), texts(&["100ms"]), defects()).prop_map(
+    (1_u32..4, optional(vec![0, 1]), texts(&["100ms"]), defects()).prop_map(
         |(masters, replicas_per_master, spread, defects)| ClusterTable {
             masters: Located::new(masters),
             replicas_per_master,
@@ -143,7 +143,7 @@ fn cluster() -> impl Strategy<Value = ClusterTable> {
 fn file() -> impl Strategy<Value = ScenarioFile> {
     let head = (
         texts(&["Größe 'a' \"b\" \\", "x"]),
-        given(vec![0, 7, u64::MAX]),
+        optional(vec![0, 7, u64::MAX]),
         texts(&["2021-05-27T04:44:38.997Z", "2021-05-27", "2021-05-27T04:44:38Z"]),
         texts(&["2h", "30s"]),
     );
@@ -181,7 +181,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 8))]
 
     #[test]
-    fn a_file_made_here_reads_back_as_the_same(file in file()) {
+    fn generated_files_round_trip(file in file()) {
         let text = file.to_toml().unwrap();
         let again = parse("a.toml", text.as_bytes(), &[]).unwrap();
         prop_assert_eq!(&again, &file, "{}", text);

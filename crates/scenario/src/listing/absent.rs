@@ -8,7 +8,7 @@ use crate::listing::entry::{ListedEntry, ListedFlags, ListedHealth};
 use crate::listing::host::ListedHost;
 use crate::listing::merge::NodeReports;
 use crate::listing::views::{ListingKind, NodeListing};
-use crate::listing::{ListingUse, Place, ids};
+use crate::listing::{ListingUse, TextRange, ids};
 use sim_store::id::NodeId;
 use sim_store::slot::{SLOTS, SlotSet};
 
@@ -17,23 +17,23 @@ use sim_store::slot::{SLOTS, SlotSet};
 pub(super) fn add_missing_masters(
     reports: &mut IndexMap<NodeId, NodeReports>,
     views: &[NodeListing],
-) -> Vec<(NodeId, Place)> {
-    let mut missing: Vec<(NodeId, Place)> = Vec::new();
+) -> Vec<(NodeId, TextRange)> {
+    let mut missing: Vec<(NodeId, TextRange)> = Vec::new();
     for report in reports.values() {
         let master = report.best.master.filter(|master| !reports.contains_key(master));
         if let Some(master) = master
             && missing.iter().all(|(known, _)| *known != master)
         {
-            missing.push((master, report.best.place.clone()));
+            missing.push((master, report.best.span.clone()));
         }
     }
     // The address is only certain if exactly one master is missing and exactly one address is
     // unreachable.
-    let away = unreachable(reports, views);
-    let only = away.first().filter(|_| away.len() == 1 && missing.len() == 1);
-    for (id, place) in &missing {
+    let addresses = unreachable(reports, views);
+    let only = addresses.first().filter(|_| addresses.len() == 1 && missing.len() == 1);
+    for (id, span) in &missing {
         let (host, port) = only.map_or((None, 0), |(host, port)| (Some(host.clone()), *port));
-        reports.insert(*id, dead(*id, host, port, place.clone()));
+        reports.insert(*id, dead(*id, host, port, span.clone()));
     }
     missing
 }
@@ -53,14 +53,14 @@ pub(super) fn add_unreachable(
     if unowned.is_empty() && purpose == ListingUse::Scenario {
         return;
     }
-    let end = reports.values().map(|report| report.best.place.end).max().unwrap_or(0);
+    let end = reports.values().map(|report| report.best.span.end).max().unwrap_or(0);
     let away = unreachable(reports, views).into_iter();
-    let mut away: Vec<NodeReports> = away
+    let mut down: Vec<NodeReports> = away
         .filter_map(|(host, port)| {
             Some(dead(ids::of_address(&host, port)?, Some(host), port, end..end))
         })
         .collect();
-    if away.is_empty() {
+    if down.is_empty() {
         return;
     }
     // For each master, its replica count and whether it is running, so that failed masters win
@@ -75,7 +75,7 @@ pub(super) fn add_unreachable(
     if !unowned.is_empty() {
         let unserved = usize::from(unowned.len());
         let usual = (usize::from(SLOTS) - unserved) / replicas.len().max(1);
-        let usual = usual.max(1);
+        let slots_per_master = usual.max(1);
         // Prefer hosts that have no master yet, since clusters usually spread their masters across
         // hosts.
         let hosts: BTreeSet<ListedHost> = reports
@@ -83,15 +83,15 @@ pub(super) fn add_unreachable(
             .filter(|report| !report.best.slots.is_empty())
             .filter_map(|report| report.host.clone())
             .collect();
-        away.sort_by_key(|node| node.host.as_ref().is_some_and(|host| hosts.contains(host)));
-        let masters = ((unserved + usual / 2) / usual).clamp(1, away.len());
-        for (master, slots) in away.iter_mut().zip(parts(unowned, masters)) {
+        down.sort_by_key(|node| node.host.as_ref().is_some_and(|host| hosts.contains(host)));
+        let masters = ((unserved + slots_per_master / 2) / slots_per_master).clamp(1, down.len());
+        for (master, slots) in down.iter_mut().zip(parts(unowned, masters)) {
             master.best.slots = slots;
             replicas.insert(master.best.id, (0, false));
         }
         *unowned = SlotSet::default();
     }
-    for mut node in away {
+    for mut node in down {
         if node.best.slots.is_empty() {
             let fewest = replicas.iter_mut().min_by_key(|(_, count)| **count);
             node.best.master = fewest.map(|(master, (count, _))| {
@@ -114,13 +114,13 @@ pub(super) fn return_slots(
         return false;
     }
     let runs = |report: &&NodeReports| !report.best.flags.failing();
-    let with_heirs: BTreeSet<NodeId> =
+    let with_live_replicas: BTreeSet<NodeId> =
         reports.values().filter(runs).filter_map(|report| report.best.master).collect();
     let mut dead: Vec<&mut ListedEntry> = reports
         .values_mut()
         .map(|report| &mut report.best)
         .filter(|node| node.flags.failing() && node.master.is_none() && node.slots.is_empty())
-        .filter(|node| !with_heirs.contains(&node.id))
+        .filter(|node| !with_live_replicas.contains(&node.id))
         .collect();
     if dead.is_empty() {
         return false;
@@ -146,17 +146,17 @@ fn unreachable(
     let is_listed = |host: &ListedHost, port: u16| {
         reports.values().any(|it| it.host.as_ref() == Some(host) && it.port == port)
     };
-    let mut away: Vec<(ListedHost, u16)> = Vec::new();
+    let mut addresses: Vec<(ListedHost, u16)> = Vec::new();
     for (host, port) in views.iter().flat_map(|view| &view.unreachable) {
-        if !is_listed(host, *port) && !away.contains(&(host.clone(), *port)) {
-            away.push((host.clone(), *port));
+        if !is_listed(host, *port) && !addresses.contains(&(host.clone(), *port)) {
+            addresses.push((host.clone(), *port));
         }
     }
-    away
+    addresses
 }
 
 /// Creates the record of a failed master without slots.
-fn dead(id: NodeId, host: Option<ListedHost>, port: u16, place: Place) -> NodeReports {
+fn dead(id: NodeId, host: Option<ListedHost>, port: u16, span: TextRange) -> NodeReports {
     let best = ListedEntry {
         id,
         host: None,
@@ -167,7 +167,7 @@ fn dead(id: NodeId, host: Option<ListedHost>, port: u16, place: Place) -> NodeRe
         config_epoch: 0,
         slots: SlotSet::default(),
         open: Vec::new(),
-        place,
+        span,
     };
-    NodeReports { best, host, port, has_spoken: false, listed: 1, failing: 1, group: 0 }
+    NodeReports { best, host, port, has_own_listing: false, listed: 1, failing: 1, group: 0 }
 }

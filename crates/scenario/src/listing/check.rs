@@ -6,8 +6,8 @@
 //!    1 additional replica(s)
 //! ```
 
-use crate::listing::Problem;
-use crate::listing::entry::{self, ListedEntry, ListedFlags, ListedOpenSlot, Wrong};
+use crate::listing::ListingErrorKind;
+use crate::listing::entry::{self, ListedEntry, ListedFlags, ListedOpenSlot, EntryError};
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::{TextLine, TextWord};
 use sim_store::slot::{Slot, SlotSet};
@@ -18,7 +18,7 @@ pub(super) fn read(
     words: &[TextWord<'_>],
     after: &[TextLine<'_>],
     ids: &ListedIds,
-) -> (Result<ListedEntry, Wrong>, usize) {
+) -> (Result<ListedEntry, EntryError>, usize) {
     let is_more = |line: &&TextLine<'_>| {
         let text = line.text.trim();
         text.starts_with("slots:")
@@ -33,12 +33,12 @@ fn node(
     words: &[TextWord<'_>],
     more: &[TextLine<'_>],
     ids: &ListedIds,
-) -> Result<ListedEntry, Wrong> {
+) -> Result<ListedEntry, EntryError> {
     let (Some(name), Some(address)) = (words.first(), words.get(1)) else {
-        let end = words.last().map_or(0, |word| word.place().end);
-        return Err((Problem::CutOff("the node's address"), end..end));
+        let end = words.last().map_or(0, |word| word.span().end);
+        return Err((ListingErrorKind::CutOff("the node's address"), end..end));
     };
-    let id = ids.read(name.text).map_err(|problem| (problem, name.place()))?;
+    let id = ids.read(name.text).map_err(|problem| (problem, name.span()))?;
     let (host, port, host_name) = entry::endpoint(*address)?;
     let (mut slots, mut flags, mut master) = (SlotSet::default(), ListedFlags::default(), None);
     for line in more {
@@ -52,15 +52,15 @@ fn node(
                 .split(',')
                 .filter(|range| !range.trim().is_empty())
             {
-                let (first, last) = run(range).ok_or((Problem::NoSlots, line.place()))?;
+                let (first, last) = run(range).ok_or((ListingErrorKind::NoSlots, line.span()))?;
                 slots.insert_run(first, last);
             }
             flags = words.last().and_then(|word| entry::flags(word.text)).unwrap_or_default();
         } else if let Some(word) = words.get(1).filter(|_| text.starts_with("replicates ")) {
-            master = Some(ids.read(word.text).map_err(|problem| (problem, word.place()))?);
+            master = Some(ids.read(word.text).map_err(|problem| (problem, word.span()))?);
         }
     }
-    let place = name.at..more.last().map_or(address.place().end, |line| line.place().end);
+    let span = name.at..more.last().map_or(address.span().end, |line| line.span().end);
     Ok(ListedEntry {
         id,
         host,
@@ -71,7 +71,7 @@ fn node(
         config_epoch: 0,
         slots,
         open: Vec::new(),
-        place,
+        span,
     })
 }
 

@@ -3,7 +3,7 @@
 use crate::listing::host::ListedHost;
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::TextWord;
-use crate::listing::{Place, Problem};
+use crate::listing::{TextRange, ListingErrorKind};
 use sim_store::id::NodeId;
 use sim_store::slot::{Slot, SlotSet};
 
@@ -19,7 +19,7 @@ pub struct ListedEntry {
     pub(crate) config_epoch: u64,
     pub slots: SlotSet,
     pub open: Vec<ListedOpenSlot>,
-    pub(crate) place: Place,
+    pub(crate) span: TextRange,
 }
 
 /// The flags column of CLUSTER NODES.
@@ -29,7 +29,7 @@ pub struct ListedFlags {
     pub health: ListedHealth,
     pub(crate) handshake: bool,
     pub(crate) noaddr: bool,
-    pub(crate) never_takes_over: bool,
+    pub(crate) nofailover: bool,
 }
 
 /// A node's failure state in a listing.
@@ -37,7 +37,7 @@ pub struct ListedFlags {
 pub enum ListedHealth {
     /// Neither `fail?` nor `fail`.
     #[default]
-    Reached,
+    Healthy,
     /// `fail?` (PFAIL): the queried node cannot reach this node.
     Suspected,
     /// `fail`: a majority of masters could not reach this node.
@@ -56,17 +56,17 @@ pub struct ListedOpenSlot {
 impl ListedFlags {
     /// Returns true if the node is flagged `fail` or `fail?`.
     pub fn failing(self) -> bool {
-        self.health != ListedHealth::Reached
+        self.health != ListedHealth::Healthy
     }
 
     /// Returns true if the node is flagged `handshake` or `noaddr`.
-    pub fn passing(self) -> bool {
+    pub fn is_transient(self) -> bool {
         self.handshake || self.noaddr
     }
 }
 
 /// A parse error and its location.
-pub(super) type Wrong = (Problem, Place);
+pub(super) type EntryError = (ListingErrorKind, TextRange);
 
 /// Descriptions of the columns before the slots, used to report a missing column.
 const COLUMNS: [&str; 8] = [
@@ -104,7 +104,7 @@ pub(super) fn flags(word: &str) -> Option<ListedFlags> {
             "fail?" => flags.health = ListedHealth::Suspected,
             "handshake" => flags.handshake = true,
             "noaddr" => flags.noaddr = true,
-            "nofailover" => flags.never_takes_over = true,
+            "nofailover" => flags.nofailover = true,
             "master" | "slave" | "replica" | "primary" | "noflags" => {}
             _ => return None,
         }
@@ -113,23 +113,23 @@ pub(super) fn flags(word: &str) -> Option<ListedFlags> {
 }
 
 /// Parses the words of one node entry.
-pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntry, Wrong> {
+pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntry, EntryError> {
     let words = unwrapped(words);
-    let end = words.last().map_or(0, |word| word.place().end);
+    let end = words.last().map_or(0, |word| word.span().end);
     let column = |number: usize| {
-        let missing = || (Problem::CutOff(COLUMNS[number]), end..end);
+        let missing = || (ListingErrorKind::CutOff(COLUMNS[number]), end..end);
         words.get(number).copied().ok_or_else(missing)
     };
-    let place = column(0)?.place().start..end;
+    let span = column(0)?.span().start..end;
     let name = column(0)?;
-    let id = ids.read(name.text).map_err(|problem| (problem, name.place()))?;
+    let id = ids.read(name.text).map_err(|problem| (problem, name.span()))?;
     let (host, port, host_name) = endpoint(column(1)?)?;
     let word = column(2)?;
-    let flags = flags(word.text).ok_or((Problem::NoFlags, word.place()))?;
+    let flags = flags(word.text).ok_or((ListingErrorKind::NoFlags, word.span()))?;
     let word = column(3)?;
     let master = match word.text {
         "-" => None,
-        text => Some(ids.read(text).map_err(|problem| (problem, word.place()))?),
+        text => Some(ids.read(text).map_err(|problem| (problem, word.span()))?),
     };
     number(column(4)?)?;
     number(column(5)?)?;
@@ -137,8 +137,8 @@ pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntr
     let link = column(7)?;
     if !matches!(link.text, "connected" | "disconnected") {
         let is_begun = "disconnected".starts_with(link.text) || "connected".starts_with(link.text);
-        let problem = if is_begun { Problem::CutOff(COLUMNS[7]) } else { Problem::NoLinkState };
-        return Err((problem, link.place()));
+        let problem = if is_begun { ListingErrorKind::CutOff(COLUMNS[7]) } else { ListingErrorKind::NoLinkState };
+        return Err((problem, link.span()));
     }
     let (mut slots, mut open) = (SlotSet::default(), Vec::new());
     // If a whole nodes.conf was pasted as one line, its `vars` line follows the last entry.
@@ -149,7 +149,7 @@ pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntr
             None => read_slots(*word, &mut slots)?,
         }
     }
-    Ok(ListedEntry { id, host, port, host_name, flags, master, config_epoch, slots, open, place })
+    Ok(ListedEntry { id, host, port, host_name, flags, master, config_epoch, slots, open, span })
 }
 
 /// Jira markup that closes a quoted block.
@@ -175,8 +175,8 @@ fn unwrapped<'t>(words: &[TextWord<'t>]) -> Vec<TextWord<'t>> {
 /// Parses `ip:port@busport,hostname,name=value…`. Older versions omit everything after the port.
 pub(super) fn endpoint(
     word: TextWord<'_>,
-) -> Result<(Option<ListedHost>, u16, Option<String>), Wrong> {
-    let no_address = || (Problem::NoAddress, word.place());
+) -> Result<(Option<ListedHost>, u16, Option<String>), EntryError> {
+    let no_address = || (ListingErrorKind::NoAddress, word.span());
     let mut parts = word.text.split(',');
     let address = parts.next().unwrap_or_default().split('@').next().unwrap_or_default();
     let (host, port) = address.rsplit_once(':').ok_or_else(no_address)?;
@@ -194,12 +194,12 @@ fn open_slot(text: &str, ids: &ListedIds) -> Option<ListedOpenSlot> {
     Some(ListedOpenSlot { slot, other: ids.read(other).ok(), is_importing })
 }
 
-fn number(word: TextWord<'_>) -> Result<u64, Wrong> {
-    word.text.parse().map_err(|_| (Problem::NoNumber, word.place()))
+fn number(word: TextWord<'_>) -> Result<u64, EntryError> {
+    word.text.parse().map_err(|_| (ListingErrorKind::NoNumber, word.span()))
 }
 
 /// Parses `5461` or `0-5460`. Also accepts an en dash, which word processors substitute for `-`.
-fn read_slots(word: TextWord<'_>, slots: &mut SlotSet) -> Result<(), Wrong> {
+fn read_slots(word: TextWord<'_>, slots: &mut SlotSet) -> Result<(), EntryError> {
     let slot = |text: &str| text.parse().ok().and_then(Slot::new);
     let (first, last) = word.text.split_once(['-', '\u{2013}']).unwrap_or((word.text, word.text));
     match (slot(first), slot(last)) {
@@ -207,6 +207,6 @@ fn read_slots(word: TextWord<'_>, slots: &mut SlotSet) -> Result<(), Wrong> {
             slots.insert_run(first, last);
             Ok(())
         }
-        _ => Err((Problem::NoSlots, word.place())),
+        _ => Err((ListingErrorKind::NoSlots, word.span())),
     }
 }

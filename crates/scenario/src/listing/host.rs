@@ -11,7 +11,7 @@ pub enum ListedHost {
 
 /// Hostnames without a known address are assigned one from 198.18.0.0/16, which is reserved for
 /// benchmarking (RFC 2544).
-const MADE_UP: [u8; 2] = [198, 18];
+const SYNTHETIC_PREFIX: [u8; 2] = [198, 18];
 
 impl ListedHost {
     /// Parses `10.0.0.1`, `[2001:db8::1]`, `cache-1` or `<IP-1>`. Returns `Ok(None)` for an empty
@@ -32,8 +32,8 @@ impl ListedHost {
 
 /// Returns true if `ip` is a synthetic address that was assigned to a hostname.
 #[must_use]
-pub fn is_made_up(ip: IpAddr) -> bool {
-    matches!(ip, IpAddr::V4(ip) if ip.octets()[..2] == MADE_UP)
+pub fn is_synthetic(ip: IpAddr) -> bool {
+    matches!(ip, IpAddr::V4(ip) if ip.octets()[..2] == SYNTHETIC_PREFIX)
 }
 
 /// Assigns each hostname an address that is not in `taken`.
@@ -41,7 +41,7 @@ pub(super) fn addresses(
     names: BTreeSet<&str>,
     taken: &BTreeSet<IpAddr>,
 ) -> BTreeMap<String, IpAddr> {
-    let [a, b] = MADE_UP;
+    let [a, b] = SYNTHETIC_PREFIX;
     let all = (1..=u16::MAX).map(|number| {
         let [c, d] = number.to_be_bytes();
         IpAddr::V4(Ipv4Addr::new(a, b, c, d))

@@ -4,13 +4,13 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use crate::listing::Problem;
+use crate::listing::ListingErrorKind;
 use crate::listing::host::ListedHost;
 use sim_store::id::NodeId;
 
 const DIGITS: usize = 40;
 /// The minimum length of an abbreviated ID, so that words such as `a` or `12` do not match.
-const FEWEST_DIGITS: usize = 4;
+const MIN_DIGITS: usize = 4;
 /// Markers for the omitted part of an abbreviated ID.
 const ELLIPSES: [&str; 4] = ["...", "\u{2026}", "..", "*"];
 
@@ -33,34 +33,34 @@ impl ListedIds {
     }
 
     /// Resolves a full or abbreviated ID.
-    pub(super) fn read(&self, word: &str) -> Result<NodeId, Problem> {
+    pub(super) fn read(&self, word: &str) -> Result<NodeId, ListingErrorKind> {
         let word = word.trim_matches(WRAPPING);
-        if let Some(id) = whole(word) {
+        if let Some(id) = parse_full(word) {
             return Ok(id);
         }
         let cut = ELLIPSES.iter().find_map(|dots| word.split_once(dots));
         let (head, tail) = cut.unwrap_or((word, ""));
         let is_hex = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
-        if head.len() < FEWEST_DIGITS
+        if head.len() < MIN_DIGITS
             || head.len() + tail.len() >= DIGITS
             || !is_hex(head)
             || !is_hex(tail)
         {
-            return Err(Problem::NoId);
+            return Err(ListingErrorKind::NoId);
         }
         let filled = |digit: &str| {
             parse(&format!("{head}{}{tail}", digit.repeat(DIGITS - head.len() - tail.len())))
         };
         let (Some(first), Some(last)) = (filled("0"), filled("f")) else {
-            return Err(Problem::NoId);
+            return Err(ListingErrorKind::NoId);
         };
         let ends = tail.to_ascii_lowercase();
-        let mut meant = self.whole.range(first..=last).filter(|id| id.to_string().ends_with(&ends));
-        match (meant.next(), meant.next()) {
+        let mut matching = self.whole.range(first..=last).filter(|id| id.to_string().ends_with(&ends));
+        match (matching.next(), matching.next()) {
             (Some(&id), None) => Ok(id),
-            (Some(_), Some(_)) => Err(Problem::SeveralIds),
+            (Some(_), Some(_)) => Err(ListingErrorKind::SeveralIds),
             // If the text has full IDs, a short ID without an ellipsis is a typo.
-            (None, _) if cut.is_none() && !self.whole.is_empty() => Err(Problem::NoId),
+            (None, _) if cut.is_none() && !self.whole.is_empty() => Err(ListingErrorKind::NoId),
             (None, _) => {
                 self.is_filled.set(true);
                 Ok(first)
@@ -69,7 +69,7 @@ impl ListedIds {
     }
 
     /// Generates an ID for a node that is listed without one.
-    pub(super) fn made_up(&self, host: &str, port: u16) -> Option<NodeId> {
+    pub(super) fn synthesise(&self, host: &str, port: u16) -> Option<NodeId> {
         self.is_filled.set(true);
         of_text(host, port)
     }
@@ -86,7 +86,7 @@ fn parse(digits: &str) -> Option<NodeId> {
 }
 
 /// Parses a full ID at the end of `word`, ignoring leading quotes or brackets.
-pub(super) fn whole(word: &str) -> Option<NodeId> {
+pub(super) fn parse_full(word: &str) -> Option<NodeId> {
     let digits = word.get(word.len().checked_sub(DIGITS)?..)?;
     let before = word[..word.len() - DIGITS].chars().next_back();
     let is_whole = before.is_none_or(|before| !before.is_alphanumeric());

@@ -26,7 +26,7 @@ impl NodeLine {
     #[must_use]
     pub fn parse(text: &str) -> Option<NodeLine> {
         let words = TextLine { text, at: 0 }.words();
-        let id = ids::whole(words.first()?.text)?;
+        let id = ids::parse_full(words.first()?.text)?;
         let entry = entry::read(&words, &ListedIds::default()).ok()?;
         let is_set = |name: &str| words[2].text.split(',').any(|flag| flag == name);
         let flags = Flags::NAMES.iter().filter(|(_, name)| is_set(name));

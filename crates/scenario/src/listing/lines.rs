@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::listing::Place;
+use crate::listing::TextRange;
 
 /// A line and its byte offset.
 #[derive(Debug, Clone, Copy)]
@@ -19,14 +19,14 @@ pub(super) struct TextWord<'t> {
 }
 
 impl TextWord<'_> {
-    pub(super) fn place(self) -> Place {
+    pub(super) fn span(self) -> TextRange {
         self.at..self.at + self.text.len()
     }
 }
 
 impl<'t> TextLine<'t> {
     /// Returns the line's byte range, excluding surrounding whitespace.
-    pub(super) fn place(self) -> Place {
+    pub(super) fn span(self) -> TextRange {
         let begin = self.at + self.text.len() - self.text.trim_start().len();
         begin..begin + self.text.trim().len()
     }

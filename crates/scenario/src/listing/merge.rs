@@ -12,7 +12,7 @@ use crate::listing::entry::ListedEntry;
 use crate::listing::host::{self, ListedHost};
 use crate::listing::views::{ListingKind, NodeListing};
 use crate::listing::{
-    ListedCluster, ListedNode, ListedRole, ListingUse, Mistake, Place, Problem, absent, suspicion,
+    ListedCluster, ListedNode, ListedRole, ListingUse, ListingError, TextRange, ListingErrorKind, absent, suspicion,
 };
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
@@ -25,7 +25,7 @@ pub(super) struct NodeReports {
     pub(super) host: Option<ListedHost>,
     pub(super) port: u16,
     /// Whether the input includes this node's own listing.
-    pub(super) has_spoken: bool,
+    pub(super) has_own_listing: bool,
     pub(super) listed: usize,
     pub(super) failing: usize,
     /// Identifies the cluster. Listings that have a node in common belong to the same group.
@@ -44,7 +44,7 @@ pub struct ClusterSurvey {
     /// Nodes that have no address in any listing.
     pub lost: Vec<NodeId>,
     /// Masters that are not listed, each with the location of a replica that refers to it.
-    pub missing: Vec<(NodeId, Place)>,
+    pub missing: Vec<(NodeId, TextRange)>,
     /// Nodes that were dropped because they are in handshake or are stale entries.
     pub leftovers: Vec<NodeId>,
     /// Nodes that are flagged `fail?` but assumed to be running.
@@ -55,29 +55,29 @@ pub struct ClusterSurvey {
 pub(super) fn merge(
     views: &[NodeListing],
     purpose: ListingUse,
-) -> Result<ListedCluster, Vec<Mistake>> {
+) -> Result<ListedCluster, Vec<ListingError>> {
     let survey = survey(views, purpose)?;
     let ClusterSurvey { mut cluster, unowned, lost, missing, suspected, .. } = survey;
     // A missing master whose address and slots could be inferred is simply treated as down.
-    if let Some((_, place)) = missing.iter().find(|(id, _)| lost.contains(id)) {
-        return wrong(Problem::NoMaster, place.clone(), None);
+    if let Some((_, span)) = missing.iter().find(|(id, _)| lost.contains(id)) {
+        return fail_with(ListingErrorKind::NoMaster, span.clone(), None);
     }
     let mut nodes = cluster.nodes.iter();
     if let Some(node) = nodes.find(|node| lost.contains(&node.id)) {
         let slots = node.slots().cloned().unwrap_or_default();
-        return wrong(Problem::LostAddress(node.id, Box::new(slots)), node.place.clone(), None);
+        return fail_with(ListingErrorKind::LostAddress(node.id, Box::new(slots)), node.place.clone(), None);
     }
     if let Some((first, last)) = unowned.runs().next() {
-        let end = views.iter().flat_map(|view| &view.entries).map(|entry| entry.place.end).max();
+        let end = views.iter().flat_map(|view| &view.entries).map(|entry| entry.span.end).max();
         let end = end.unwrap_or(0);
-        return wrong(Problem::Uncovered(first.number(), last.number()), end..end, None);
+        return fail_with(ListingErrorKind::Uncovered(first.number(), last.number()), end..end, None);
     }
-    if purpose == ListingUse::Question && views.iter().all(NodeListing::hides_failures) {
+    if purpose == ListingUse::Analysis && views.iter().all(NodeListing::hides_failures) {
         cluster.notes.push(FAILURES_HIDDEN.to_owned());
     }
     let is_suspected = |node: &&ListedNode| suspected.contains(&node.id);
     let names: Vec<String> =
-        cluster.nodes.iter().filter(is_suspected).map(ListedNode::called).collect();
+        cluster.nodes.iter().filter(is_suspected).map(ListedNode::display_name).collect();
     if !names.is_empty() {
         cluster.notes.push(format!(
             "assuming that these nodes are running, since `fail?` is only one node's view: {}",
@@ -91,22 +91,22 @@ pub(super) fn merge(
 pub(super) fn survey(
     views: &[NodeListing],
     purpose: ListingUse,
-) -> Result<ClusterSurvey, Vec<Mistake>> {
+) -> Result<ClusterSurvey, Vec<ListingError>> {
     for view in views.iter().filter(|view| view.kind != ListingKind::Check) {
-        slots_once(view)?;
+        check_unique_owners(view)?;
     }
     let entries = || views.iter().flat_map(|view| &view.entries);
     let open: BTreeSet<Slot> =
         entries().flat_map(|entry| &entry.open).map(|open| open.slot).collect();
-    let tells_epochs = views.iter().any(NodeListing::tells_epochs);
+    let has_epochs = views.iter().any(NodeListing::has_epochs);
     let mut reports = reports(views);
     let owners = owners(&reports)?;
     for (index, report) in reports.values_mut().enumerate() {
-        let is_its = |slot: &Slot| owners[slot.index()] == Some(index);
-        report.best.slots = Slot::all().filter(is_its).collect();
+        let is_owned = |slot: &Slot| owners[slot.index()] == Some(index);
+        report.best.slots = Slot::all().filter(is_owned).collect();
     }
     let mut unowned: SlotSet = Slot::all().filter(|slot| owners[slot.index()].is_none()).collect();
-    let leftovers = without_passers_by(&mut reports);
+    let leftovers = remove_stale_entries(&mut reports);
     let missing = absent::add_missing_masters(&mut reports, views);
     if let [(only, _)] = &missing[..]
         && let Some(master) = reports.get_mut(only)
@@ -117,24 +117,24 @@ pub(super) fn survey(
         absent::add_unreachable(&mut reports, views, &mut unowned, purpose);
     }
     let has_dead_shard = absent::return_slots(&mut reports, views, &mut unowned);
-    let on_one_machine = share_a_machine(&mut reports);
-    let lost = house_the_lost(&mut reports);
+    let on_one_machine = assume_localhost(&mut reports);
+    let lost = assign_placeholder_hosts(&mut reports);
     let mut nodes = nodes(&reports)?;
     let suspected = match purpose {
         ListingUse::Scenario => Vec::new(),
-        ListingUse::Question => suspicion::without_proof(&mut nodes, views),
+        ListingUse::Analysis => suspicion::assume_suspects_are_up(&mut nodes, views),
     };
     if !unowned.is_empty() {
         let masters = nodes.iter_mut().filter_map(|node| match &mut node.role {
             ListedRole::Master(slots) => Some(slots),
             ListedRole::ReplicaOf(_) => None,
         });
-        masters.take(1).for_each(|slots| slots.unite(&unowned));
+        masters.take(1).for_each(|slots| slots.union_with(&unowned));
     }
-    if !tells_epochs {
+    if !has_epochs {
         assume_epochs(&mut nodes);
     }
-    let mut notes = if tells_epochs { Vec::new() } else { vec![EPOCHS_ASSUMED.to_owned()] };
+    let mut notes = if has_epochs { Vec::new() } else { vec![EPOCHS_ASSUMED.to_owned()] };
     notes.extend(on_one_machine.then(|| ON_ONE_MACHINE.to_owned()));
     notes.extend(has_dead_shard.then(|| SLOTS_RETURNED.to_owned()));
     let cluster = ListedCluster { nodes, open_slots: open.len(), current_epoch: None, notes };
@@ -143,10 +143,10 @@ pub(super) fn survey(
 
 /// Places all nodes on 127.0.0.1 if the listing has no hosts and all ports are distinct. Returns
 /// true if it did so.
-fn share_a_machine(reports: &mut IndexMap<NodeId, NodeReports>) -> bool {
+fn assume_localhost(reports: &mut IndexMap<NodeId, NodeReports>) -> bool {
     let ports: BTreeSet<u16> = reports.values().map(|report| report.port).collect();
-    let is_homeless = |report: &NodeReports| report.host.is_none() && report.port != 0;
-    if ports.len() < reports.len() || !reports.values().all(is_homeless) {
+    let lacks_host = |report: &NodeReports| report.host.is_none() && report.port != 0;
+    if ports.len() < reports.len() || !reports.values().all(lacks_host) {
         return false;
     }
     let here = ListedHost::Ip(IpAddr::V4(Ipv4Addr::LOCALHOST));
@@ -156,7 +156,7 @@ fn share_a_machine(reports: &mut IndexMap<NodeId, NodeReports>) -> bool {
 
 /// Gives each node without an address a placeholder hostname based on its ID. Returns the IDs of
 /// those nodes.
-fn house_the_lost(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
+fn assign_placeholder_hosts(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
     const PORT: u16 = 6_379;
     let is_lost = |report: &&mut NodeReports| {
         (report.host.is_none() || report.port == 0) && !report.best.flags.myself
@@ -197,17 +197,17 @@ fn assume_epochs(nodes: &mut [ListedNode]) {
     }
 }
 
-fn wrong<T>(
-    problem: Problem,
-    place: Place,
-    see: Option<(Place, &'static str)>,
-) -> Result<T, Vec<Mistake>> {
-    Err(vec![Mistake { problem, place, see }])
+fn fail_with<T>(
+    problem: ListingErrorKind,
+    span: TextRange,
+    see: Option<(TextRange, &'static str)>,
+) -> Result<T, Vec<ListingError>> {
+    Err(vec![ListingError { problem, place: span, see }])
 }
 
 /// Checks that no slot has two owners within a listing, which would mean that it mixes two
 /// clusters.
-fn slots_once(view: &NodeListing) -> Result<(), Vec<Mistake>> {
+fn check_unique_owners(view: &NodeListing) -> Result<(), Vec<ListingError>> {
     let mut taken = SlotSet::default();
     for (at, entry) in view.entries.iter().enumerate() {
         let mut again = entry.slots.clone();
@@ -216,17 +216,17 @@ fn slots_once(view: &NodeListing) -> Result<(), Vec<Mistake>> {
             let has_one =
                 |other: &&ListedEntry| other.slots.iter().any(|slot| entry.slots.contains(slot));
             let first = view.entries[..at].iter().find(has_one);
-            let see = first.map(|first| (first.place.clone(), "the other node"));
-            return wrong(Problem::TwoClusters, entry.place.clone(), see);
+            let see = first.map(|first| (first.span.clone(), "the other node"));
+            return fail_with(ListingErrorKind::TwoClusters, entry.span.clone(), see);
         }
-        taken.unite(&entry.slots);
+        taken.union_with(&entry.slots);
     }
     Ok(())
 }
 
 fn reports(views: &[NodeListing]) -> IndexMap<NodeId, NodeReports> {
     let mut reports: IndexMap<NodeId, NodeReports> = IndexMap::new();
-    for (group, NodeListing { entries, asked_at, .. }) in views.iter().enumerate() {
+    for (group, NodeListing { entries, queried_host: asked_at, .. }) in views.iter().enumerate() {
         let joined: BTreeSet<usize> = entries
             .iter()
             .filter_map(|entry| reports.get(&entry.id))
@@ -236,15 +236,15 @@ fn reports(views: &[NodeListing]) -> IndexMap<NodeId, NodeReports> {
             report.group = group;
         }
         for entry in entries.iter().cloned() {
-            let speaks = entry.flags.myself;
-            let host = entry.host.clone().or_else(|| asked_at.clone().filter(|_| speaks));
+            let is_myself = entry.flags.myself;
+            let host = entry.host.clone().or_else(|| asked_at.clone().filter(|_| is_myself));
             let port = entry.port;
-            let failing = usize::from(entry.flags.failing() && !speaks);
+            let failing = usize::from(entry.flags.failing() && !is_myself);
             let Some(known) = reports.get_mut(&entry.id) else {
                 let id = entry.id;
-                let (has_spoken, listed) = (speaks, 1);
+                let (has_own_listing, listed) = (is_myself, 1);
                 let new =
-                    NodeReports { best: entry, host, port, has_spoken, listed, failing, group };
+                    NodeReports { best: entry, host, port, has_own_listing, listed, failing, group };
                 reports.insert(id, new);
                 continue;
             };
@@ -257,18 +257,18 @@ fn reports(views: &[NodeListing]) -> IndexMap<NodeId, NodeReports> {
             known.listed += 1;
             known.failing += failing;
             let is_newer = entry.config_epoch > known.best.config_epoch;
-            if speaks || is_newer && !known.has_spoken {
-                let place = known.best.place.clone();
-                known.best = ListedEntry { place, ..entry };
+            if is_myself || is_newer && !known.has_own_listing {
+                let span = known.best.span.clone();
+                known.best = ListedEntry { span, ..entry };
             }
-            known.has_spoken |= speaks;
+            known.has_own_listing |= is_myself;
         }
     }
     reports
 }
 
 /// Returns the owner of each slot, as an index into `reports`.
-fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<Option<usize>>, Vec<Mistake>> {
+fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<Option<usize>>, Vec<ListingError>> {
     let mut owners: Vec<Option<usize>> = vec![None; SLOTS.into()];
     for (index, report) in reports.values().enumerate() {
         for slot in report.best.slots.iter() {
@@ -278,8 +278,8 @@ fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<Option<usize>>,
                 continue;
             };
             if other.group != report.group {
-                let see = Some((other.best.place.clone(), "the other node"));
-                return wrong(Problem::TwoClusters, report.best.place.clone(), see);
+                let see = Some((other.best.span.clone(), "the other node"));
+                return fail_with(ListingErrorKind::TwoClusters, report.best.span.clone(), see);
             }
             if report.best.config_epoch > other.best.config_epoch {
                 *owner = Some(index);
@@ -291,7 +291,7 @@ fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<Option<usize>>,
 
 /// Removes handshake entries and stale entries that have no slots or replicas, and returns their
 /// IDs.
-fn without_passers_by(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
+fn remove_stale_entries(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId> {
     let masters: BTreeSet<NodeId> =
         reports.values().filter_map(|report| report.best.master).collect();
     let mut at: BTreeMap<(Option<ListedHost>, u16), usize> = BTreeMap::new();
@@ -301,8 +301,8 @@ fn without_passers_by(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<NodeId
     let mut left_out = Vec::new();
     reports.retain(|id, report| {
         let shares = at[&(report.host.clone(), report.port)] > 1;
-        let is_gone = report.best.flags.passing() || shares && report.best.flags.failing();
-        let is_needed = !is_gone || !report.best.slots.is_empty() || masters.contains(id);
+        let is_stale = report.best.flags.is_transient() || shares && report.best.flags.failing();
+        let is_needed = !is_stale || !report.best.slots.is_empty() || masters.contains(id);
         left_out.extend((!is_needed).then_some(*id));
         is_needed
     });
@@ -328,17 +328,17 @@ fn named(reports: &IndexMap<NodeId, NodeReports>) -> BTreeMap<String, IpAddr> {
     known
 }
 
-fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec<Mistake>> {
+fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec<ListingError>> {
     let hosts: BTreeSet<&ListedHost> =
         reports.values().filter_map(|report| report.host.as_ref()).collect();
     // A node that does not know its own address is assumed to share the host of all other nodes, if
     // they have only one.
     let only = hosts.first().copied().filter(|_| hosts.len() == 1);
     let names = named(reports);
-    let mut at: BTreeMap<SocketAddr, Place> = BTreeMap::new();
+    let mut at: BTreeMap<SocketAddr, TextRange> = BTreeMap::new();
     let mut nodes = Vec::new();
     for (&id, report) in reports {
-        let ListedEntry { host_name, flags, master, config_epoch, slots, place, .. } = &report.best;
+        let ListedEntry { host_name, flags, master, config_epoch, slots, span: place, .. } = &report.best;
         let host = report.host.as_ref().or(only).filter(|_| report.port != 0);
         let (ip, name) = match host {
             Some(ListedHost::Ip(ip)) => (Some(*ip), None),
@@ -346,7 +346,7 @@ fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec
             None => (None, None),
         };
         let Some(ip) = ip else {
-            return wrong(Problem::Homeless, place.clone(), None);
+            return fail_with(ListingErrorKind::Homeless, place.clone(), None);
         };
         let role = match master {
             Some(master) => ListedRole::ReplicaOf(first_master(reports, *master, place)?),
@@ -354,7 +354,7 @@ fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec
         };
         let address = SocketAddr::new(ip, report.port);
         if let Some(first) = at.insert(address, place.clone()) {
-            return wrong(Problem::SameAddress, place.clone(), Some((first, "first used here")));
+            return fail_with(ListingErrorKind::SameAddress, place.clone(), Some((first, "first used here")));
         }
         nodes.push(ListedNode {
             id,
@@ -362,8 +362,8 @@ fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec
             host_name: name.or(host_name.as_ref()).cloned(),
             role,
             config_epoch: *config_epoch,
-            is_up: report.has_spoken || report.listed - report.failing >= majority(report.listed),
-            never_takes_over: flags.never_takes_over,
+            is_up: report.has_own_listing || report.listed - report.failing >= majority(report.listed),
+            never_takes_over: flags.nofailover,
             place: place.clone(),
         });
     }
@@ -374,8 +374,8 @@ fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec
 fn first_master(
     reports: &IndexMap<NodeId, NodeReports>,
     master: NodeId,
-    replica: &Place,
-) -> Result<NodeId, Vec<Mistake>> {
+    replica: &TextRange,
+) -> Result<NodeId, Vec<ListingError>> {
     let mut id = master;
     for _ in 0..reports.len() {
         match reports.get(&id).map(|report| report.best.master) {
@@ -384,5 +384,5 @@ fn first_master(
             None => break,
         }
     }
-    wrong(Problem::NoMaster, replica.clone(), None)
+    fail_with(ListingErrorKind::NoMaster, replica.clone(), None)
 }

@@ -8,7 +8,7 @@
 //! *Architecture invariant:* this module only converts text to data. It never contacts an address.
 
 mod absent;
-mod chatter;
+mod noise;
 mod check;
 mod entry;
 mod epoch;
@@ -17,22 +17,22 @@ mod ids;
 mod line;
 mod lines;
 mod merge;
-mod mistake;
+mod error;
 mod origin;
 mod reply;
 mod suspicion;
 mod values;
 mod views;
-mod written;
+mod display;
 
 use std::net::SocketAddr;
 use std::ops::Range;
 
 pub use crate::listing::entry::ListedHealth;
-pub use crate::listing::host::is_made_up;
+pub use crate::listing::host::is_synthetic;
 pub use crate::listing::line::NodeLine;
 pub use crate::listing::merge::ClusterSurvey;
-pub use crate::listing::mistake::{Mistake, Problem};
+pub use crate::listing::error::{ListingError, ListingErrorKind};
 pub use crate::listing::origin::Origin;
 pub use crate::listing::views::NodeListing;
 
@@ -46,11 +46,11 @@ pub(crate) enum ListingUse {
     /// nodes.
     Scenario,
     /// Analysing the current state of the cluster, as `whatif` and `diagnose` do.
-    Question,
+    Analysis,
 }
 
 /// A byte range in the input text.
-pub type Place = Range<usize>;
+pub type TextRange = Range<usize>;
 
 /// A cluster parsed from a listing, in which every slot has an owner and every replica has a
 /// master.
@@ -82,7 +82,7 @@ pub struct ListedNode {
     /// Whether the node has the `nofailover` flag.
     pub never_takes_over: bool,
     /// The location of the node's entry in the text.
-    pub place: Place,
+    pub place: TextRange,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,8 +96,8 @@ impl ListedCluster {
     /// Returns a note that explains the synthetic addresses, if there are any. Simulated nodes only
     /// print IP addresses, so each hostname is assigned one.
     #[must_use]
-    pub fn names_noted(&self) -> Option<String> {
-        let named = self.nodes.iter().find(|node| is_made_up(node.address.ip()))?;
+    pub fn hostname_note(&self) -> Option<String> {
+        let named = self.nodes.iter().find(|node| is_synthetic(node.address.ip()))?;
         let (name, ip) = (named.host_name.as_ref()?, named.address.ip());
         Some(format!("the listing uses hostnames, so each host is assigned an address, such as {ip} for {name}"))
     }
@@ -107,8 +107,8 @@ impl ListedNode {
     /// Returns the name that steps use for this node: `IP:PORT`, or `HOSTNAME:PORT` if the IP
     /// address is unknown.
     #[must_use]
-    pub fn called(&self) -> String {
-        match self.host_name.as_ref().filter(|_| is_made_up(self.address.ip())) {
+    pub fn display_name(&self) -> String {
+        match self.host_name.as_ref().filter(|_| is_synthetic(self.address.ip())) {
             Some(name) => format!("{name}:{}", self.address.port()),
             None => self.address.to_string(),
         }
@@ -117,7 +117,7 @@ impl ListedNode {
     /// Returns the node's IP address, or its hostname if the address is unknown.
     #[must_use]
     pub fn host(&self) -> String {
-        let name = self.host_name.clone().filter(|_| is_made_up(self.address.ip()));
+        let name = self.host_name.clone().filter(|_| is_synthetic(self.address.ip()));
         name.unwrap_or_else(|| self.address.ip().to_string())
     }
 
@@ -143,14 +143,14 @@ impl ListedNode {
 /// Returns true if `text` is an inline listing rather than a file name.
 #[must_use]
 pub fn is_text(text: &str) -> bool {
-    text.trim().contains('\n') || text.split_whitespace().any(|word| ids::whole(word).is_some())
+    text.trim().contains('\n') || text.split_whitespace().any(|word| ids::parse_full(word).is_some())
 }
 
 /// Parses the listings of one or more nodes and merges them into a cluster.
 ///
 /// # Errors
 /// Returns all errors if the format is not recognised or the listing is incomplete.
-pub fn read(text: &str) -> Result<ListedCluster, Vec<Mistake>> {
+pub fn read(text: &str) -> Result<ListedCluster, Vec<ListingError>> {
     read_for(text, ListingUse::Scenario)
 }
 
@@ -161,47 +161,47 @@ pub fn read(text: &str) -> Result<ListedCluster, Vec<Mistake>> {
 ///
 /// # Errors
 /// Returns all errors if the format is not recognised or the listing is incomplete.
-pub fn read_as_it_is(text: &str) -> Result<ListedCluster, Vec<Mistake>> {
-    read_for(text, ListingUse::Question)
+pub fn read_for_analysis(text: &str) -> Result<ListedCluster, Vec<ListingError>> {
+    read_for(text, ListingUse::Analysis)
 }
 
-fn read_for(text: &str, purpose: ListingUse) -> Result<ListedCluster, Vec<Mistake>> {
+fn read_for(text: &str, purpose: ListingUse) -> Result<ListedCluster, Vec<ListingError>> {
     let text = lines::without_colours(text);
-    let said = views::read(&text)?;
-    let mut cluster = merge::merge(&said.views, purpose)?;
+    let parsed = views::read(&text)?;
+    let mut cluster = merge::merge(&parsed.views, purpose)?;
     cluster.current_epoch = epoch::greatest(&text);
-    cluster.notes.extend(said.notes);
-    cluster.notes.extend(passed_over(&text, &said.prose));
+    cluster.notes.extend(parsed.notes);
+    cluster.notes.extend(ignored_lines_note(&text, &parsed.prose));
     Ok(cluster)
 }
 
 /// Parses several listings of one cluster, tolerating unassigned slots and missing nodes. Each text
 /// comes with its offset in the combined source.
-pub fn survey(texts: &[(usize, &str)]) -> Result<(ClusterSurvey, Vec<NodeListing>), Vec<Mistake>> {
+pub fn survey(texts: &[(usize, &str)]) -> Result<(ClusterSurvey, Vec<NodeListing>), Vec<ListingError>> {
     let (mut views, mut notes, mut current_epoch) = (Vec::new(), Vec::new(), None);
-    let shift = |place: &mut Place, start: usize| *place = place.start + start..place.end + start;
+    let shift = |span: &mut TextRange, start: usize| *span = span.start + start..span.end + start;
     for &(start, text) in texts {
         let text = lines::without_colours(text);
-        let mut said = views::read(&text).map_err(|mut mistakes| {
-            mistakes.iter_mut().for_each(|mistake| shift(&mut mistake.place, start));
+        let mut parsed = views::read(&text).map_err(|mut mistakes| {
+            mistakes.iter_mut().for_each(|error| shift(&mut error.place, start));
             mistakes
         })?;
-        for entry in said.views.iter_mut().flat_map(|view| &mut view.entries) {
-            shift(&mut entry.place, start);
+        for entry in parsed.views.iter_mut().flat_map(|view| &mut view.entries) {
+            shift(&mut entry.span, start);
         }
-        notes.extend(passed_over(&text, &said.prose));
-        notes.append(&mut said.notes);
-        views.append(&mut said.views);
+        notes.extend(ignored_lines_note(&text, &parsed.prose));
+        notes.append(&mut parsed.notes);
+        views.append(&mut parsed.views);
         current_epoch = current_epoch.max(epoch::greatest(&text));
     }
-    let mut survey = merge::survey(&views, ListingUse::Question)?;
+    let mut survey = merge::survey(&views, ListingUse::Analysis)?;
     survey.cluster.current_epoch = current_epoch;
     survey.cluster.notes.append(&mut notes);
     Ok((survey, views))
 }
 
 /// Returns a note about the lines that were ignored as comments.
-fn passed_over(text: &str, prose: &[Place]) -> Option<String> {
+fn ignored_lines_note(text: &str, prose: &[TextRange]) -> Option<String> {
     let first = prose.first()?;
     let line = text[..first.start].matches('\n').count() + 1;
     let more =

@@ -18,7 +18,7 @@ pub enum Origin {
 }
 
 /// The prefixes of the version number in INFO, in logs and in `--version` output.
-const NUMBERS: [(&str, Product); 6] = [
+const VERSION_PREFIXES: [(&str, Product); 6] = [
     ("redis_version:", Product::Redis),
     ("valkey_version:", Product::Valkey),
     ("Redis version=", Product::Redis),
@@ -34,7 +34,7 @@ const WRITERS: [(&str, Product); 2] = [
 ];
 
 /// Phrases that only some servers print.
-const FORMS: [(&str, Origin); 8] = [
+const MARKERS: [(&str, Origin); 8] = [
     ("PRIMARY <-> REPLICA", Origin::Valkey),
     ("new primary", Origin::Valkey),
     ("cluster_voting_nodes_", Origin::Valkey),
@@ -66,8 +66,8 @@ impl Origin {
             });
             found.max_by_key(|(at, _)| *at).map(|(_, release)| Origin::Release(release))
         };
-        let by_form = || FORMS.iter().find(|(form, _)| text.contains(form)).map(|(_, told)| *told);
-        last(&NUMBERS).or_else(|| last(&WRITERS)).or_else(by_form)
+        let by_form = || MARKERS.iter().find(|(form, _)| text.contains(form)).map(|(_, origin)| *origin);
+        last(&VERSION_PREFIXES).or_else(|| last(&WRITERS)).or_else(by_form)
     }
 
     /// Detects the server that a redis.conf is for, using directives that only Valkey supports.
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn forms_of_some_servers_tell_them() {
+    fn server_is_detected_from_log_wording() {
         let name = |text| Origin::of(text).map(|origin| origin.version());
         assert_eq!(name("1:S 2 Jan 2026 * PRIMARY <-> REPLICA sync started"), Some("valkey-9.1"));
         assert_eq!(name("1:S 2 Jan 2026 # Cluster state changed: ok"), Some("redis-7.0"));
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_is_of_the_server_that_knows_its_directives() {
+    fn server_is_detected_from_directives() {
         let name = |text| Origin::of_conf(text).map(|origin| origin.version());
         assert_eq!(name("port 6379\ncluster-blacklist-ttl 30\n"), Some("valkey-9.1"));
         assert_eq!(name("# Valkey configuration file example.\nport 6379\n"), Some("valkey-9.1"));

@@ -6,12 +6,12 @@ mod go;
 mod shards;
 mod slots;
 
-use crate::listing::chatter;
-use crate::listing::entry::{ListedEntry, Wrong};
+use crate::listing::noise;
+use crate::listing::entry::{ListedEntry, EntryError};
 use crate::listing::ids::{self, ListedIds};
 use crate::listing::lines::TextLine;
 use crate::listing::values::{self, ListedValue, numbering};
-use crate::listing::{Place, Problem};
+use crate::listing::{TextRange, ListingErrorKind};
 use sim_store::slot::{Slot, SlotSet};
 
 /// The format of a structured reply.
@@ -28,18 +28,18 @@ pub(super) enum ReplyForm {
 const FOLDED: [&str; 2] = ["Array", "Object"];
 
 /// The number of values needed to detect the format of a reply.
-const TELLING: usize = 5;
+const DETECTION_VALUES: usize = 5;
 /// The maximum number of lines to scan when detecting the format.
-const TELLING_LINES: usize = 12;
+const DETECTION_LINES: usize = 12;
 
 /// Returns true if the line contains go-redis structs. These resemble CLUSTER NODES, because an ID
 /// precedes an address.
-pub(super) fn is_of_go(line: TextLine<'_>) -> bool {
+pub(super) fn has_go_structs(line: TextLine<'_>) -> bool {
     go::structs(line).is_some()
 }
 
 /// Detects the format of the reply that starts at the first line, if there is one.
-pub(super) fn begins(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
+pub(super) fn detect_format(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
     let first = lines.first()?;
     if let Some((form, _)) = go::structs(*first) {
         return Some(form);
@@ -48,8 +48,8 @@ pub(super) fn begins(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
         return None;
     }
     let mut first = Vec::new();
-    for line in lines.iter().take(TELLING_LINES).take_while(|line| is_part(line.text)) {
-        values::add(*line, TELLING, &mut first);
+    for line in lines.iter().take(DETECTION_LINES).take_while(|line| is_part(line.text)) {
+        values::add(*line, DETECTION_VALUES, &mut first);
     }
     let text = |at: usize| first.get(at).map_or("", |value: &ListedValue<'_>| value.text);
     let number = |at: usize| first.get(at).and_then(ListedValue::number::<u16>);
@@ -68,7 +68,7 @@ pub(super) fn begins(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
             && (slots::LABELS.contains(&text(2))
                 || number(2).is_none() && number(3).is_some()
                 // The node has no endpoint.
-                || number(2).is_some() && ids::whole(text(3)).is_some()) =>
+                || number(2).is_some() && ids::parse_full(text(3)).is_some()) =>
         {
             Some(ReplyForm::Slots)
         }
@@ -82,7 +82,7 @@ fn is_part(text: &str) -> bool {
     if text.is_empty() || numbering(text) > 0 {
         return true;
     }
-    if chatter::is_around(text) {
+    if noise::is_around(text) {
         return false;
     }
     let is_key = |word: &str| word.ends_with(':') && !word[..word.len() - 1].contains(':');
@@ -127,7 +127,7 @@ pub(super) fn read(
     form: ReplyForm,
     lines: &[TextLine<'_>],
     ids: &ListedIds,
-) -> (Result<Vec<ListedEntry>, Wrong>, usize) {
+) -> (Result<Vec<ListedEntry>, EntryError>, usize) {
     let of_go = lines.first().and_then(|line| go::structs(*line));
     let whole = of_go.as_ref().map(|(_, line)| std::slice::from_ref(line));
     let lines = whole.unwrap_or(&lines[..extent(lines)]);
@@ -136,11 +136,11 @@ pub(super) fn read(
         values::add(*line, usize::MAX, &mut values);
     }
     let count = lines.len();
-    if let Some(place) = folded(&values) {
-        return (Err((Problem::Folded, place)), count);
+    if let Some(span) = folded(&values) {
+        return (Err((ListingErrorKind::Folded, span)), count);
     }
     values.retain(|value| !is_folded(value));
-    let reply = ReplyRest { values: &values, ids };
+    let reply = ReplyCursor { values: &values, ids };
     let entries = match form {
         ReplyForm::GoShards => go::read(lines[0], ids),
         ReplyForm::Shards => shards::read(reply),
@@ -152,10 +152,10 @@ pub(super) fn read(
 
 /// Finds a place where `console.log` omitted nodes. A placeholder right after an ID only hides
 /// optional metadata, so it is ignored.
-fn folded(values: &[ListedValue<'_>]) -> Option<Place> {
-    let is_known = |at: usize| at > 0 && ids::whole(values[at - 1].text).is_some();
+fn folded(values: &[ListedValue<'_>]) -> Option<TextRange> {
+    let is_known = |at: usize| at > 0 && ids::parse_full(values[at - 1].text).is_some();
     let at = (0..values.len()).find(|&at| is_folded(&values[at]) && !is_known(at))?;
-    Some(values[at].place())
+    Some(values[at].span())
 }
 
 fn is_folded(value: &ListedValue<'_>) -> bool {
@@ -163,12 +163,12 @@ fn is_folded(value: &ListedValue<'_>) -> bool {
 }
 
 /// A cursor over the remaining values of a reply.
-struct ReplyRest<'v, 't> {
+struct ReplyCursor<'v, 't> {
     values: &'v [ListedValue<'t>],
     ids: &'v ListedIds,
 }
 
-impl<'t> ReplyRest<'_, 't> {
+impl<'t> ReplyCursor<'_, 't> {
     fn peek(&self) -> Option<ListedValue<'t>> {
         self.values.first().copied()
     }
@@ -184,7 +184,7 @@ impl<'t> ReplyRest<'_, 't> {
     }
 
     /// Skips any of these field names.
-    fn pass(&mut self, names: &[&str]) {
+    fn skip(&mut self, names: &[&str]) {
         while names.contains(&self.text(0)) {
             self.next();
         }
@@ -192,28 +192,28 @@ impl<'t> ReplyRest<'_, 't> {
 
     /// Parses consecutive slot ranges, each either a pair such as `0 5460` or a single slot in
     /// brackets.
-    fn slots(&mut self) -> Result<SlotSet, Wrong> {
+    fn slots(&mut self) -> Result<SlotSet, EntryError> {
         let mut slots = SlotSet::default();
         let is_number = |value: &ListedValue<'_>| value.number::<u64>().is_some();
         loop {
-            self.pass(&["from"]);
+            self.skip(&["from"]);
             let Some(first) = self.peek().filter(is_number) else { break };
             self.next();
-            self.pass(&["to"]);
+            self.skip(&["to"]);
             let last = if first.opens && first.closes { Some(first) } else { self.next() };
             let Some(last) = last else {
-                return cut_off(first.place(), "the last slot of a range");
+                return truncated(first.span(), "the last slot of a range");
             };
             let slot = |value: ListedValue<'_>| value.number().and_then(Slot::new);
             match (slot(first), slot(last)) {
                 (Some(from), Some(to)) if from <= to => slots.insert_run(from, to),
-                _ => return Err((Problem::NoSlots, first.at..last.place().end)),
+                _ => return Err((ListingErrorKind::NoSlots, first.at..last.span().end)),
             }
         }
         Ok(slots)
     }
 }
 
-fn cut_off<T>(behind: Place, missing: &'static str) -> Result<T, Wrong> {
-    Err((Problem::CutOff(missing), behind.end..behind.end))
+fn truncated<T>(after: TextRange, missing: &'static str) -> Result<T, EntryError> {
+    Err((ListingErrorKind::CutOff(missing), after.end..after.end))
 }

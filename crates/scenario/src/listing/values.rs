@@ -4,7 +4,7 @@
 //! list syntax. Without the numbering, brackets and quotes, all of these are the same sequence of
 //! values.
 
-use crate::listing::Place;
+use crate::listing::TextRange;
 use crate::listing::lines::TextLine;
 
 #[derive(Debug, Clone, Copy)]
@@ -22,12 +22,12 @@ pub(super) struct ListedValue<'t> {
 
 impl<'t> ListedValue<'t> {
     pub(super) fn new(text: &'t str, at: usize) -> ListedValue<'t> {
-        let known = NAMES.iter().find(|(theirs, _)| *theirs == text);
+        let known = NAMES.iter().find(|(alias, _)| *alias == text);
         let text_here = known.map_or(text, |(_, name)| name);
         ListedValue { text: text_here, at, len: text.len(), opens: false, closes: false }
     }
 
-    pub(super) fn place(&self) -> Place {
+    pub(super) fn span(&self) -> TextRange {
         self.at..self.at + self.len
     }
 
@@ -68,12 +68,12 @@ const TYPES: [(&str, bool); 7] = [
     ("(empty set)", false),
 ];
 
-/// Appends the values in `line` to `values`, up to a total of `most`.
-pub(super) fn add<'t>(line: TextLine<'t>, most: usize, values: &mut Vec<ListedValue<'t>>) {
+/// Appends the values in `line` to `values`, up to a total of `max`.
+pub(super) fn add<'t>(line: TextLine<'t>, max: usize, values: &mut Vec<ListedValue<'t>>) {
     let text = line.text;
     let mut at = numbering(text);
     let mut opens = false;
-    while values.len() < most {
+    while values.len() < max {
         let rest = &text[at..];
         let Some(c) = rest.chars().next() else { break };
         if let Some((name, is_value)) = TYPES.iter().find(|(name, _)| rest.starts_with(name)) {
@@ -136,7 +136,7 @@ const GO_MAP: &str = "map[string]string";
 fn go_field(word: &str) -> Option<&str> {
     let (name, _) = word.split_once(':')?;
     let is_name =
-        matches!(name, "hostname" | "ip") || NAMES.iter().any(|(theirs, _)| *theirs == name);
+        matches!(name, "hostname" | "ip") || NAMES.iter().any(|(alias, _)| *alias == name);
     is_name.then_some(name)
 }
 

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::listing::chatter::{self, Aside};
-use crate::listing::entry::{self, ListedEntry, Wrong};
+use crate::listing::noise::{self, NoiseLine};
+use crate::listing::entry::{self, ListedEntry, EntryError};
 use crate::listing::host::ListedHost;
 use crate::listing::ids::{self, ListedIds};
 use crate::listing::lines::{TextLine, TextWord, lines};
 use crate::listing::reply::{self, ReplyForm};
-use crate::listing::{Mistake, Place, Problem, check};
+use crate::listing::{ListingError, TextRange, ListingErrorKind, check};
 use sim_store::id::NodeId;
 
 /// The command that produced a listing.
@@ -27,7 +27,7 @@ pub(crate) enum ListingKind {
 pub struct NodeListing {
     pub entries: Vec<ListedEntry>,
     /// The queried host, if the text shows it.
-    pub(crate) asked_at: Option<ListedHost>,
+    pub(crate) queried_host: Option<ListedHost>,
     pub(crate) kind: ListingKind,
     /// Nodes that redis-cli could not reach.
     pub unreachable: Vec<(ListedHost, u16)>,
@@ -35,7 +35,7 @@ pub struct NodeListing {
 
 impl NodeListing {
     /// Returns true if the listing includes config epochs.
-    pub fn tells_epochs(&self) -> bool {
+    pub fn has_epochs(&self) -> bool {
         self.kind == ListingKind::Nodes
     }
 
@@ -48,16 +48,16 @@ impl NodeListing {
 
 /// The listings found in a text, and the lines that were ignored.
 #[derive(Debug, Default)]
-pub(crate) struct Text {
+pub(crate) struct ParsedListings {
     pub(crate) views: Vec<NodeListing>,
     /// Lines that appear to be free-text comments.
-    pub(crate) prose: Vec<Place>,
+    pub(crate) prose: Vec<TextRange>,
     /// Notes for the user about assumptions made.
     pub(crate) notes: Vec<String>,
 }
 
 /// Parses `text`. On success there is at least one listing, and no listing is empty.
-pub(super) fn read(text: &str) -> Result<Text, Vec<Mistake>> {
+pub(super) fn read(text: &str) -> Result<ParsedListings, Vec<ListingError>> {
     let lines = lines(text);
     let mut reader = ListingReader { whole_ids: ListedIds::of(text), ..ListingReader::default() };
     let mut rest = &lines[..];
@@ -70,27 +70,27 @@ pub(super) fn read(text: &str) -> Result<Text, Vec<Mistake>> {
 
 #[derive(Debug, Default)]
 struct ListingReader {
-    text: Text,
+    text: ParsedListings,
     whole_ids: ListedIds,
     ids: BTreeSet<NodeId>,
-    knows_speaker: bool,
+    has_seen_myself: bool,
     /// Whether the next node entry starts a new listing.
-    is_between: bool,
-    asked_at: Option<ListedHost>,
+    at_boundary: bool,
+    queried_host: Option<ListedHost>,
     /// Whether the reader is inside `redis-cli --cluster` output, where unrecognised lines are
     /// ignored.
-    is_of_tool: bool,
+    in_manager_output: bool,
     unreachable: Vec<(ListedHost, u16)>,
     /// The error to report if the text contains no listing at all.
-    other: Option<Mistake>,
-    mistakes: Vec<Mistake>,
+    fallback_error: Option<ListingError>,
+    errors: Vec<ListingError>,
 }
 
 /// Returns the indices of the words that start a node entry. A whole listing may be on one line.
-fn beginnings(words: &[TextWord<'_>]) -> Vec<usize> {
+fn entry_starts(words: &[TextWord<'_>]) -> Vec<usize> {
     let is_beginning = |at: &usize| {
         let next = |by: usize| words.get(at + by).map_or("", |word| word.text);
-        let is_id = ids::whole(words[*at].text).is_some();
+        let is_id = ids::parse_full(words[*at].text).is_some();
         // An abbreviated or mistyped ID is recognised by the address and flags that follow it.
         entry::is_endpoint(next(1)) && (is_id || entry::is_flags(next(2)))
     };
@@ -101,17 +101,17 @@ impl ListingReader {
     /// Parses a line, and returns the number of following lines that were also consumed.
     fn line(&mut self, line: TextLine<'_>, after: &[TextLine<'_>], all: &[TextLine<'_>]) -> usize {
         let mut words = line.words();
-        if let Some(at) = words.iter().take(4).position(|word| chatter::is_check(word.text)) {
+        if let Some(at) = words.iter().take(4).position(|word| noise::is_check(word.text)) {
             let (node, more) = check::read(&words[at + 1..], after, &self.whole_ids);
             self.entry(node, ListingKind::Check);
             return more;
         }
-        let begins = if reply::is_of_go(line) { Vec::new() } else { beginnings(&words) };
+        let begins = if reply::has_go_structs(line) { Vec::new() } else { entry_starts(&words) };
         if begins.is_empty() {
-            if let Some(form) = reply::begins(all) {
+            if let Some(form) = reply::detect_format(all) {
                 return self.reply(form, all);
             }
-            self.aside(line, &words);
+            self.other_line(line, &words);
             return 0;
         }
         let mut wrapped = 0;
@@ -119,7 +119,7 @@ impl ListingReader {
             let end = match begins.get(at + 1) {
                 Some(&end) => end,
                 None => {
-                    wrapped = unwrap(&mut words, begin, after, &self.whole_ids);
+                    wrapped = join_wrapped_lines(&mut words, begin, after, &self.whole_ids);
                     words.len()
                 }
             };
@@ -130,7 +130,7 @@ impl ListingReader {
 
     fn reply(&mut self, form: ReplyForm, lines: &[TextLine<'_>]) -> usize {
         let (entries, count) = reply::read(form, lines, &self.whole_ids);
-        self.is_between = true;
+        self.at_boundary = true;
         let kind = match form {
             ReplyForm::Dictionary => ListingKind::Nodes,
             ReplyForm::Shards | ReplyForm::GoShards => ListingKind::Shards,
@@ -140,79 +140,79 @@ impl ListingReader {
             Ok(entries) => entries.into_iter().for_each(|entry| self.entry(Ok(entry), kind)),
             Err(wrong) => self.entry(Err(wrong), kind),
         }
-        self.is_between = true;
+        self.at_boundary = true;
         count.saturating_sub(1)
     }
 
-    fn entry(&mut self, entry: Result<ListedEntry, Wrong>, kind: ListingKind) {
+    fn entry(&mut self, entry: Result<ListedEntry, EntryError>, kind: ListingKind) {
         let entry = match entry {
             Ok(entry) => entry,
-            Err((problem, place)) => {
-                return self.mistakes.push(Mistake { problem, place, see: None });
+            Err((problem, span)) => {
+                return self.errors.push(ListingError { problem, place: span, see: None });
             }
         };
-        let is_again = self.ids.contains(&entry.id) || self.knows_speaker && entry.flags.myself;
-        if self.text.views.is_empty() || self.is_between || is_again {
+        let is_again = self.ids.contains(&entry.id) || self.has_seen_myself && entry.flags.myself;
+        if self.text.views.is_empty() || self.at_boundary || is_again {
             self.text.views.push(NodeListing {
                 entries: Vec::new(),
-                asked_at: self.asked_at.take(),
+                queried_host: self.queried_host.take(),
                 kind,
                 unreachable: Vec::new(),
             });
             self.ids.clear();
-            self.knows_speaker = false;
-            self.is_between = false;
+            self.has_seen_myself = false;
+            self.at_boundary = false;
         }
-        self.is_of_tool = kind == ListingKind::Check;
+        self.in_manager_output = kind == ListingKind::Check;
         self.ids.insert(entry.id);
-        self.knows_speaker |= entry.flags.myself;
+        self.has_seen_myself |= entry.flags.myself;
         if let Some(view) = self.text.views.last_mut() {
             view.entries.push(entry);
         }
     }
 
-    fn aside(&mut self, line: TextLine<'_>, words: &[TextWord<'_>]) {
-        let aside = chatter::of(line);
-        if let Some(id) = words.iter().find(|word| ids::whole(word.text).is_some())
-            && !matches!(aside, Aside::Output(_) | Aside::Boundary)
+    fn other_line(&mut self, line: TextLine<'_>, words: &[TextWord<'_>]) {
+        let aside = noise::classify(line);
+        if let Some(id) = words.iter().find(|word| ids::parse_full(word.text).is_some())
+            && !matches!(aside, NoiseLine::Output(_) | NoiseLine::Boundary)
         {
-            let end = words.last().map_or(0, |word| word.place().end);
-            let problem = Problem::CutOff("the node's address");
-            return self.mistakes.push(Mistake { problem, place: id.at..end, see: None });
+            let end = words.last().map_or(0, |word| word.span().end);
+            let problem = ListingErrorKind::CutOff("the node's address");
+            return self.errors.push(ListingError { problem, place: id.at..end, see: None });
         }
-        let place = line.place();
+        let place = line.span();
         match aside {
-            Aside::Blank => {}
-            Aside::Boundary => {
-                self.is_between = true;
+            NoiseLine::Blank => {}
+            NoiseLine::Boundary => {
+                self.at_boundary = true;
                 // Connection errors so far belong to an earlier redis-cli command, so discard them.
                 if self.text.views.is_empty() && line.text.contains("-cli ") {
                     self.unreachable.clear();
                 }
-                self.asked_at = chatter::asked(line).or(self.asked_at.take());
+                self.queried_host = noise::queried_host(line).or(self.queried_host.take());
             }
-            Aside::Output(command) => {
-                self.is_between = true;
-                self.is_of_tool |= command.contains("--cluster");
+            NoiseLine::Output(command) => {
+                self.at_boundary = true;
+                self.in_manager_output |= command.contains("--cluster");
                 self.open_slots(line);
-                self.instead(Problem::OtherCommand(command), place);
+                self.set_fallback_error(ListingErrorKind::OtherCommand(command), place);
             }
-            Aside::Prose | Aside::Unknown if self.is_of_tool => {}
-            Aside::Refusal(problem) => {
-                self.unreachable.extend(chatter::unreachable(line));
-                self.instead(problem, place);
+            NoiseLine::Prose | NoiseLine::Unknown if self.in_manager_output => {}
+            NoiseLine::Refusal(problem) => {
+                self.unreachable.extend(noise::unreachable(line));
+                self.set_fallback_error(problem, place);
             }
-            Aside::Gap => self.mistakes.push(Mistake { problem: Problem::Gap, place, see: None }),
-            Aside::Prose => self.text.prose.push(place),
-            Aside::Unknown => {
-                self.mistakes.push(Mistake { problem: Problem::NoNode, place, see: None });
+            NoiseLine::Gap => self.errors.push(ListingError { problem: ListingErrorKind::Gap, place, see: None }),
+            NoiseLine::Prose => self.text.prose.push(place),
+            NoiseLine::Unknown => {
+                self.errors.push(ListingError { problem: ListingErrorKind::NoNode, place, see: None });
             }
         }
     }
 
     /// Records an error that is only reported if the text contains no listing.
-    fn instead(&mut self, problem: Problem, place: Place) {
-        self.other.get_or_insert(Mistake { problem, place, see: None });
+    fn set_fallback_error(&mut self, problem: ListingErrorKind, span: TextRange) {
+        self.fallback_error.get_or_insert(ListingError { problem, place: span, see: None });
     }
 
     /// Adds the open slots in a redis-cli warning to the node that it names.
@@ -225,27 +225,27 @@ impl ListingReader {
         }
     }
 
-    fn finish(mut self, lines: &[TextLine<'_>]) -> Result<Text, Vec<Mistake>> {
-        let only_unknown = self.mistakes.iter().all(|mistake| mistake.problem == Problem::NoNode);
+    fn finish(mut self, lines: &[TextLine<'_>]) -> Result<ParsedListings, Vec<ListingError>> {
+        let only_unknown = self.errors.iter().all(|error| error.problem == ListingErrorKind::NoNode);
         if self.text.views.is_empty() && only_unknown {
             let first = lines.iter().find(|line| !line.text.trim().is_empty());
             let nothing =
-                first.map_or((Problem::Empty, 0..0), |line| (Problem::NoNodes, line.place()));
-            let (problem, place) = nothing;
-            return Err(vec![self.other.unwrap_or(Mistake { problem, place, see: None })]);
+                first.map_or((ListingErrorKind::Empty, 0..0), |line| (ListingErrorKind::NoNodes, line.span()));
+            let (problem, span) = nothing;
+            return Err(vec![self.fallback_error.unwrap_or(ListingError { problem, place: span, see: None })]);
         }
         self.text.notes.extend(self.whole_ids.note());
         let checks = self.text.views.iter_mut().filter(|view| view.kind == ListingKind::Check);
         for view in checks {
             view.unreachable.clone_from(&self.unreachable);
         }
-        self.mistakes.sort_by_key(|mistake| mistake.place.start);
-        if self.mistakes.is_empty() { Ok(self.text) } else { Err(self.mistakes) }
+        self.errors.sort_by_key(|error| error.place.start);
+        if self.errors.is_empty() { Ok(self.text) } else { Err(self.errors) }
     }
 }
 
 /// Joins an entry that was wrapped across lines, and returns the number of extra lines consumed.
-fn unwrap<'t>(
+fn join_wrapped_lines<'t>(
     words: &mut Vec<TextWord<'t>>,
     begin: usize,
     after: &[TextLine<'t>],
@@ -254,7 +254,7 @@ fn unwrap<'t>(
     let mut taken = 0;
     for line in after {
         let more = line.words();
-        if more.is_empty() || !beginnings(&more).is_empty() {
+        if more.is_empty() || !entry_starts(&more).is_empty() {
             break;
         }
         let before = words.len();
@@ -262,7 +262,7 @@ fn unwrap<'t>(
         words.extend(more);
         let (is_whole, is_begun) = match entry::read(&words[begin..], ids) {
             Ok(_) => (true, false),
-            Err((Problem::CutOff(_), _)) => (false, !was_whole),
+            Err((ListingErrorKind::CutOff(_), _)) => (false, !was_whole),
             Err(_) => (false, false),
         };
         if !is_whole && !is_begun {

@@ -3,9 +3,9 @@
 use crate::diagnostic::{Diagnostic, Rejected};
 use crate::file::{ScriptStep, ScriptTable};
 use crate::located::Located;
-use crate::plan::{Plan, PlannedStep, ValueReader, later, script, validate};
+use crate::plan::{Plan, PlannedStep, ValueReader, newer_commands, script, validate};
 use crate::roster::Roster;
-use crate::source::Bytes;
+use crate::source::ByteSpan;
 use crate::step::{self, TimedStep};
 use crate::template::{self, TemplatePiece};
 
@@ -14,7 +14,7 @@ const GENERATED: &str = "the script";
 
 /// A step that the user wrote outside a scenario file, for example on the command line.
 #[derive(Debug, Clone, Copy)]
-pub struct Added<'a> {
+pub struct ExtraStep<'a> {
     /// The source name that diagnostics show for the step.
     pub place: &'a str,
     pub text: &'a str,
@@ -27,7 +27,7 @@ pub struct ScriptBuilder {
     pub plan: Plan,
     /// The nodes, including any addresses that earlier steps move them to.
     roster: Roster,
-    mistakes: Vec<Diagnostic>,
+    errors: Vec<Diagnostic>,
     /// The indices of the steps that follow an invalid one.
     gaps: Vec<usize>,
 }
@@ -37,7 +37,7 @@ impl ScriptBuilder {
     #[must_use]
     pub fn new(mut plan: Plan) -> ScriptBuilder {
         let (roster, steps) = (plan.roster.clone(), std::mem::take(&mut plan.steps));
-        let mut builder = ScriptBuilder { plan, roster, mistakes: Vec::new(), gaps: Vec::new() };
+        let mut builder = ScriptBuilder { plan, roster, errors: Vec::new(), gaps: Vec::new() };
         steps.into_iter().for_each(|step| builder.add(step));
         builder
     }
@@ -54,13 +54,13 @@ impl ScriptBuilder {
             Err(error) => {
                 let why = error.to_string();
                 let span = self.locate(GENERATED, &error.into_line());
-                self.mistakes.push(Diagnostic::new("invalid step", span, why));
+                self.errors.push(Diagnostic::new("invalid step", span, why));
                 return self.gaps.push(self.plan.steps.len());
             }
         };
         let span = self.locate(GENERATED, &line);
         let TimedStep { after, lasts, step } = timed;
-        let is_name = |name| template::meaning(name, &self.roster, |_| None).is_some();
+        let is_name = |name| template::resolve(name, &self.roster, |_| None).is_some();
         let mut pieces = template::pieces(&line).into_iter();
         let has_names =
             pieces.any(|it| matches!(it, TemplatePiece::Pair(_, name) if is_name(name)));
@@ -71,17 +71,17 @@ impl ScriptBuilder {
     }
 
     /// Parses and appends lines that the user has written.
-    pub fn parse(&mut self, lines: &[Added<'_>]) {
-        let steps = lines.iter().map(|&Added { place, text }| Located {
+    pub fn parse(&mut self, lines: &[ExtraStep<'_>]) {
+        let steps = lines.iter().map(|&ExtraStep { place, text }| Located {
             span: self.locate(place, text),
             value: ScriptStep::Line(text.to_owned()),
         });
         let table = Located::new(ScriptTable { strict: None, steps: steps.collect() });
         let Plan { source, header, steps: earlier, notes, .. } = &mut self.plan;
-        let mut reader = ValueReader { source, mistakes: Vec::new(), notes: std::mem::take(notes) };
+        let mut reader = ValueReader { source, errors: Vec::new(), notes: std::mem::take(notes) };
         let script = script::read(&table, earlier, &self.roster, header.start, &mut reader);
         *notes = reader.notes;
-        self.mistakes.extend(reader.mistakes);
+        self.errors.extend(reader.errors);
         self.gaps.extend(script.gaps.iter().map(|gap| earlier.len() + gap));
         script.steps.into_iter().for_each(|step| self.add(step));
     }
@@ -91,9 +91,9 @@ impl ScriptBuilder {
     /// # Errors
     /// Returns the errors that loading a file with this script would report.
     pub fn finish(self) -> Result<Plan, Box<Rejected>> {
-        let ScriptBuilder { mut plan, mut mistakes, gaps, .. } = self;
+        let ScriptBuilder { mut plan, errors: mut mistakes, gaps, .. } = self;
         mistakes.extend(validate::check(&plan, &gaps, plan.header.limit, true));
-        let (mut notes, unmodelled) = later::commands(&plan);
+        let (mut notes, unmodelled) = newer_commands::commands(&plan);
         mistakes.extend(unmodelled);
         notes.retain(|note| !plan.notes.contains(note));
         plan.notes.extend(notes);
@@ -101,15 +101,15 @@ impl ScriptBuilder {
     }
 
     fn add(&mut self, step: PlannedStep) {
-        step.step.moves().for_each(|(_, to)| self.roster.add_later(to));
+        step.step.moves().for_each(|(_, to)| self.roster.add_future_address(to));
         self.plan.steps.push(step);
     }
 
     /// Adds a line to the source so that diagnostics can point into it. The line is quoted, because
     /// word spans are computed from TOML strings.
-    fn locate(&mut self, place: &str, line: &str) -> Bytes {
+    fn locate(&mut self, location: &str, line: &str) -> ByteSpan {
         let quoted = toml::Value::String(line.to_owned()).to_string();
-        let start = self.plan.source.add(place, quoted.as_str());
+        let start = self.plan.source.add(location, quoted.as_str());
         start..start + quoted.len()
     }
 }

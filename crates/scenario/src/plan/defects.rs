@@ -12,29 +12,29 @@ pub(super) fn read(
     reader: &mut ValueReader<'_>,
 ) -> Defects {
     let names = given.map_or(&[][..], |names| names.value.as_slice());
-    named(names, reader.source, &mut reader.mistakes).into_iter().collect()
+    named(names, reader.source, &mut reader.errors).into_iter().collect()
 }
 
 /// Looks up defects by name, preserving their order. Reports unknown and duplicate names.
 pub fn named(
     names: &[Located<String>],
     source: &Source,
-    mistakes: &mut Vec<Diagnostic>,
+    errors: &mut Vec<Diagnostic>,
 ) -> Vec<Defect> {
     let mut defects = Vec::new();
     for (at, name) in names.iter().enumerate() {
         if let Some(first) = names[..at].iter().find(|other| other.value == name.value) {
             let message = format!("duplicate defect `{}`", name.value);
-            let mistake = Diagnostic::new(message, name.span.clone(), "listed again here");
-            mistakes.push(mistake.see(first.span.clone(), "first listed here"));
+            let error = Diagnostic::new(message, name.span.clone(), "listed again here");
+            errors.push(error.see(first.span.clone(), "first listed here"));
         } else if let Some(defect) = Defect::named(&name.value) {
             defects.push(defect);
         } else {
             let names = Defect::ALL.iter().map(|defect| defect.name());
             let message = format!("unknown defect `{}`", name.value);
-            let place = source.inside_quotes(&name.span);
-            let mistake = Diagnostic::new(message, place, "expected the name of a defect");
-            mistakes.push(mistake.maybe_hint(suggest::hint(&name.value, names)));
+            let span = source.inside_quotes(&name.span);
+            let error = Diagnostic::new(message, span, "expected the name of a defect");
+            errors.push(error.maybe_hint(suggest::hint(&name.value, names)));
         }
     }
     defects

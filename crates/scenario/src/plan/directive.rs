@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_is_told_which_number_it_is() {
+    fn hint_converts_a_duration_to_the_directive_unit() {
         let hint = |directive, value| as_number(directive, value).unwrap_or_default();
         assert_eq!(hint("cluster-node-timeout", "5s"), "use 5000, the value in milliseconds");
         assert_eq!(hint("repl-timeout", "1m"), "use 60, the value in seconds");
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn each_time_is_a_directive() {
+    fn time_directives_exist() {
         let known: Vec<_> = config::directives().flat_map(|known| known.names()).collect();
         for name in TIMES.iter().flat_map(|(_, _, names)| *names) {
             assert!(known.contains(name), "{name}");

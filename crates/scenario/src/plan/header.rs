@@ -4,7 +4,7 @@ use crate::diagnostic::Diagnostic;
 use crate::file::{DiskTable, NetworkTable, ScenarioFile};
 use crate::located::Located;
 use crate::plan::{Header, ValueReader};
-use crate::units::{self, BadUnit, SpanRange};
+use crate::units::{self, InvalidValue, SpanRange};
 use sim_engine::network::NetworkConfig;
 use sim_engine::world::disk::DiskConfig;
 use sim_node::effect::memory::DEFAULT_MEMORY_BUDGET;
@@ -59,7 +59,7 @@ fn title(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> String {
     let Some(title) = &file.title else { return String::new() };
     if title.value.contains(['\n', '\r']) {
         let message = "the title must be a single line";
-        reader.complain(Diagnostic::new(message, title.span.clone(), "contains a line break"));
+        reader.report(Diagnostic::new(message, title.span.clone(), "contains a line break"));
     }
     title.value.clone()
 }
@@ -69,14 +69,14 @@ fn limit(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Span {
     if limit > LIMIT_MAX || limit == Span::ZERO {
         let span = file.limit.as_ref().map_or(0..0, |limit| reader.inside_quotes(&limit.span));
         let label = format!("must be between 1us and {}h", LIMIT_MAX.as_micros() / 3_600_000_000);
-        reader.complain(Diagnostic::new("`limit` is out of range", span, label));
+        reader.report(Diagnostic::new("`limit` is out of range", span, label));
     }
     limit
 }
 
-fn size(text: &str) -> Result<u64, BadUnit> {
+fn size(text: &str) -> Result<u64, InvalidValue> {
     let bytes = parse_bytes(text).and_then(|bytes| u64::try_from(bytes).ok());
-    bytes.filter(|bytes| (1 << 20..=1 << 40).contains(bytes)).ok_or_else(|| BadUnit {
+    bytes.filter(|bytes| (1 << 20..=1 << 40).contains(bytes)).ok_or_else(|| InvalidValue {
         problem: "must be between `1mb` and `1024gb`".to_owned(),
         hint: None,
     })
@@ -89,10 +89,10 @@ fn network(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> NetworkConfig {
     let what = "a duration or a range such as `200us..1ms`";
     // Zero latency is rejected, because a client that retries in a loop would stop virtual time
     // from advancing.
-    let latency = reader.unit(what, latency, default, units::some_span_range);
+    let latency = reader.unit(what, latency, default, units::nonzero_span_range);
     let handshake = file.network.as_ref().and_then(|network| network.handshake.as_ref());
-    let handshake = reader.unit(what, handshake, latency, units::some_span_range);
-    let truth = |of: fn(&NetworkTable) -> &Option<Located<bool>>| {
+    let handshake = reader.unit(what, handshake, latency, units::nonzero_span_range);
+    let flag = |of: fn(&NetworkTable) -> &Option<Located<bool>>| {
         file.network.as_ref().and_then(|table| of(table).as_ref()).is_none_or(|it| it.value)
     };
     let kernel = file.network.as_ref().and_then(|network| network.kernel.as_ref());
@@ -101,10 +101,10 @@ fn network(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> NetworkConfig {
         latency_low: latency.low,
         latency_high: latency.high,
         handshake: (handshake != latency).then_some((handshake.low, handshake.high)),
-        orphans: truth(|table| &table.orphans),
-        syn_back_off: truth(|table| &table.syn_back_off),
-        back_off: truth(|table| &table.back_off),
-        nagle: truth(|table| &table.nagle),
+        orphans: flag(|table| &table.orphans),
+        syn_back_off: flag(|table| &table.syn_back_off),
+        back_off: flag(|table| &table.back_off),
+        nagle: flag(|table| &table.nagle),
         ..config
     }
 }
@@ -127,13 +127,13 @@ fn disks(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> DiskConfig {
         sync_takes: takes(&table.sync_takes, default.sync_takes),
     };
     if !disks.loses_unsynced {
-        nothing_is_lost(table, disks, reader);
+        check_unused_disk_settings(table, disks, reader);
     }
     disks
 }
 
 /// Reports disk settings that have no effect when `loses-unsynced` is false.
-fn nothing_is_lost(table: &DiskTable, disks: DiskConfig, reader: &mut ValueReader<'_>) {
+fn check_unused_disk_settings(table: &DiskTable, disks: DiskConfig, reader: &mut ValueReader<'_>) {
     let contradictions = [
         (&table.syncs, !disks.syncs, "`syncs = false` has no effect"),
         (&table.torn_writes, disks.tears, "`torn-writes` has no effect"),
@@ -141,8 +141,8 @@ fn nothing_is_lost(table: &DiskTable, disks: DiskConfig, reader: &mut ValueReade
     for (key, is_set, message) in contradictions {
         if let (Some(key), true, Some(keeps)) = (key, is_set, &table.loses_unsynced) {
             let label = "only applies if a power failure loses data";
-            let mistake = Diagnostic::new(message, key.span.clone(), label);
-            reader.complain(mistake.see(keeps.span.clone(), "data loss is disabled here"));
+            let error = Diagnostic::new(message, key.span.clone(), label);
+            reader.report(error.see(keeps.span.clone(), "data loss is disabled here"));
         }
     }
 }

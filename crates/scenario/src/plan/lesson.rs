@@ -84,7 +84,7 @@ impl QuizQuestion {
     pub fn is_answered_by(&self, answer: &str) -> bool {
         let is_number =
             answer.trim().parse().is_ok_and(|number| (1..=self.choices.len()).contains(&number));
-        let is_choice = |choice: &String| plain(choice) == plain(answer);
+        let is_choice = |choice: &String| normalise(choice) == normalise(answer);
         let is_free = self.choices.is_empty() && !answer.trim().is_empty();
         is_free || is_number || self.choices.iter().any(is_choice)
     }
@@ -96,13 +96,13 @@ impl QuizQuestion {
         let chosen = answer.trim().parse::<usize>().ok().and_then(|number| number.checked_sub(1));
         match chosen.and_then(|number| self.choices.get(number)) {
             Some(choice) => *choice == self.answer,
-            None => plain(answer) == plain(&self.answer),
+            None => normalise(answer) == normalise(&self.answer),
         }
     }
 }
 
 /// Normalises an answer's case and whitespace, and strips surrounding quotes and full stops.
-fn plain(text: &str) -> String {
+fn normalise(text: &str) -> String {
     let words: Vec<&str> = text.trim_matches(['"', '\'', '.', ' ']).split_whitespace().collect();
     words.join(" ").to_lowercase()
 }
@@ -115,7 +115,7 @@ pub(super) fn read(
 ) -> Option<Lesson> {
     // Skip this check after an error, since the `ask` step may be among the lines that failed to
     // parse.
-    if reader.mistakes.is_empty() {
+    if reader.errors.is_empty() {
         check_ask(file.lesson.as_ref(), steps, reader);
     }
     let table = &file.lesson.as_ref()?.value;
@@ -143,28 +143,28 @@ fn check_ask(
     steps: &[PlannedStep],
     reader: &mut ValueReader<'_>,
 ) {
-    let mut asks = steps.iter().filter(|step| step.step == Step::Ask);
-    match (lesson, asks.next(), asks.next()) {
+    let mut ask_steps = steps.iter().filter(|step| step.step == Step::Ask);
+    match (lesson, ask_steps.next(), ask_steps.next()) {
         (None, Some(step), _) => {
-            let mistake = Diagnostic::new(
+            let error = Diagnostic::new(
                 "`ask` requires a `[lesson]` table",
                 step.span.clone(),
                 "there is no question to ask",
             );
-            reader.complain(mistake.hint("add a `[lesson]`, or use `# TEXT` to print a comment"));
+            reader.report(error.hint("add a `[lesson]`, or use `# TEXT` to print a comment"));
         }
         (Some(lesson), None, _) => {
-            let place = lesson.value.predict.question.span.clone();
-            let mistake =
-                Diagnostic::new("this question is never asked", place, "the script has no `ask` step");
-            reader.complain(
-                mistake.hint("add an \"ask\" step where the script should pause for the question"),
+            let span = lesson.value.predict.question.span.clone();
+            let error =
+                Diagnostic::new("this question is never asked", span, "the script has no `ask` step");
+            reader.report(
+                error.hint("add an \"ask\" step where the script should pause for the question"),
             );
         }
         (Some(_), Some(first), Some(second)) => {
-            let mistake =
+            let error =
                 Diagnostic::new("duplicate `ask` step", second.span.clone(), "a lesson can only ask once");
-            reader.complain(mistake.see(first.span.clone(), "first asked here"));
+            reader.report(error.see(first.span.clone(), "first asked here"));
         }
         _ => {}
     }
@@ -183,11 +183,11 @@ fn answered(
     if let Some(choices) = choices
         && !choices.iter().any(|choice| choice.value == answer.value)
     {
-        let place = reader.inside_quotes(&answer.span);
-        let mistake =
-            Diagnostic::new("the answer is not one of the choices", place, "expected an entry of `choices`");
+        let span = reader.inside_quotes(&answer.span);
+        let error =
+            Diagnostic::new("the answer is not one of the choices", span, "expected an entry of `choices`");
         let known = choices.iter().map(|choice| choice.value.as_str()).collect::<Vec<_>>();
-        reader.complain(mistake.maybe_hint(suggest::hint(&answer.value, known)));
+        reader.report(error.maybe_hint(suggest::hint(&answer.value, known)));
     }
     QuizQuestion {
         text: question.value.trim().to_owned(),
@@ -205,13 +205,13 @@ fn check(table: &CheckTable, given: &[String], reader: &mut ValueReader<'_>) -> 
             let known: Vec<&str> = verbs().collect();
             for word in table.without.iter().flatten() {
                 if !known.contains(&word.value.as_str()) {
-                    let place = reader.inside_quotes(&word.span);
-                    let mistake = Diagnostic::new(
+                    let span = reader.inside_quotes(&word.span);
+                    let error = Diagnostic::new(
                         "unknown step in `without`",
-                        place,
+                        span,
                         "expected the first word of a step",
                     );
-                    reader.complain(mistake.maybe_hint(suggest::hint(&word.value, known.clone())));
+                    reader.report(error.maybe_hint(suggest::hint(&word.value, known.clone())));
                 }
             }
             Some(Check::Goal(Goal {
@@ -223,12 +223,12 @@ fn check(table: &CheckTable, given: &[String], reader: &mut ValueReader<'_>) -> 
         }
         _ => {
             let place = table.question.span.clone();
-            let mistake = Diagnostic::new(
+            let error = Diagnostic::new(
                 "`check` needs exactly one of `answer` and `steps`",
                 place,
                 "in this check",
             );
-            reader.complain(mistake.hint(
+            reader.report(error.hint(
                 "use `answer` for a question, or `steps` to verify a goal",
             ));
             None
@@ -237,13 +237,13 @@ fn check(table: &CheckTable, given: &[String], reader: &mut ValueReader<'_>) -> 
 }
 
 fn figure(table: &FigureTable, reader: &mut ValueReader<'_>) -> Figure {
-    if !Figure::PLACES.iter().any(|place| table.says.value.contains(place)) {
-        let mistake = Diagnostic::new(
+    if !Figure::PLACES.iter().any(|placeholder| table.says.value.contains(placeholder)) {
+        let error = Diagnostic::new(
             "missing placeholder in `says`",
             table.says.span.clone(),
             "expected `{time}`, `{number}` or `{often}`",
         );
-        reader.complain(mistake);
+        reader.report(error);
     }
     Figure {
         says: table.says.value.trim().to_owned(),
@@ -270,7 +270,7 @@ mod tests {
     const LESSON: &str = "[lesson]\nbegin = 'b'\nanswer = 'a'\npredict = { question = 'q', choices = ['Yes, it is', 'no'], answer = 'Yes, it is' }";
 
     #[test]
-    fn a_lesson_asks_once_and_nothing_else_does() {
+    fn lesson_needs_exactly_one_ask_step() {
         assert!(load_with(LESSON, "'ask', 'wait 1s'").is_ok());
         assert_eq!(load_with(LESSON, "'wait 1s'").unwrap_err(), "this question is never asked");
         assert_eq!(load_with(LESSON, "'ask', 'ask'").unwrap_err(), "duplicate `ask` step");
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_right_is_refused() {
+    fn invalid_checks_and_figures_are_rejected() {
         let with = |more: &str| load_with(&format!("{LESSON}\n{more}"), "'ask'").unwrap_err();
         assert_eq!(with("check = { question = 'q' }"), "`check` needs exactly one of `answer` and `steps`");
         assert_eq!(

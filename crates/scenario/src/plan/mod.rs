@@ -3,12 +3,12 @@
 //! A [`Plan`] is plain data. It is built before the simulation starts and does not depend on the
 //! runner.
 
-mod braces;
+mod placeholders;
 mod builder;
 pub mod defects;
 pub mod directive;
 mod header;
-mod later;
+mod newer_commands;
 pub mod lesson;
 mod nodes;
 pub mod recording;
@@ -20,7 +20,7 @@ mod validate;
 pub mod versions;
 mod workloads;
 
-pub use builder::{Added, ScriptBuilder};
+pub use builder::{ExtraStep, ScriptBuilder};
 pub use header::LIMIT;
 pub(crate) use nodes::listing_mistakes;
 pub use script::defined_name;
@@ -32,12 +32,12 @@ use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::{Directive, NodesConf, ScenarioFile};
 use crate::located::Located;
 use crate::roster::Roster;
-use crate::source::{Bytes, Source};
+use crate::source::{ByteSpan, Source};
 use crate::step::{self, Command, Step};
-use crate::units::BadUnit;
+use crate::units::InvalidValue;
 use crate::words::bad_value;
 use sim_engine::network::{NetworkConfig, NodeNo};
-use sim_engine::stage::external::RecordedAct;
+use sim_engine::stage::external::RecordedAction;
 use sim_engine::workload::Settings;
 use sim_engine::world::disk::DiskConfig;
 use sim_engine::world::{FormedMaster, Start};
@@ -73,7 +73,7 @@ pub struct Plan {
     /// The settings for `sim test`.
     pub test: TestSettings,
     /// The traffic to replay, if the scenario is a recording of a `sim serve` session.
-    pub recording: Vec<RecordedAct>,
+    pub recording: Vec<RecordedAction>,
     /// The steps of the script, with `repeat` blocks expanded.
     pub steps: Vec<PlannedStep>,
     /// Warnings for the user, such as ignored directives or commands that a node's version lacks.
@@ -132,7 +132,7 @@ pub struct WorkloadPlan {
     /// Whether the workload is already running when the script starts.
     pub started: bool,
     /// The location of the workload's definition.
-    pub span: Bytes,
+    pub span: ByteSpan,
 }
 
 /// A cluster that is already formed when the run starts.
@@ -161,7 +161,7 @@ impl Formation {
 pub struct PlannedStep {
     /// The text of the step, without any `at` or `after` prefix.
     pub text: String,
-    pub span: Bytes,
+    pub span: ByteSpan,
     /// The time given by `at TIME`.
     pub at: Option<Time>,
     /// The delay given by `after DURATION`. The script continues in the meantime.
@@ -179,9 +179,9 @@ pub struct PlannedStep {
 impl PlannedStep {
     /// Creates an unscheduled step without placeholders. If `lasts` is `None`, the action's default
     /// duration applies.
-    fn new(text: String, span: Bytes, lasts: Option<Span>, step: Step) -> PlannedStep {
+    fn new(text: String, span: ByteSpan, lasts: Option<Span>, step: Step) -> PlannedStep {
         let lasts = match step {
-            Step::Process(action, _) => lasts.or(action.usually_lasts()),
+            Step::Process(action, _) => lasts.or(action.default_duration()),
             _ => lasts,
         };
         let (at, after) = (None, None);
@@ -201,44 +201,44 @@ impl PlannedStep {
     }
 }
 
-/// Validates a parsed file and builds its plan. `mistakes` holds the errors found during parsing.
+/// Validates a parsed file and builds its plan. `errors` holds the errors found during parsing.
 ///
 /// # Errors
 /// Returns the source and all errors, if there are any.
 pub fn build(
     mut file: ScenarioFile,
     source: Source,
-    mistakes: Vec<Diagnostic>,
+    errors: Vec<Diagnostic>,
 ) -> Result<Plan, (Source, Vec<Diagnostic>)> {
-    let (plan, mistakes) = unformed::infer(&mut file, source, mistakes);
-    if mistakes.is_empty() { Ok(plan) } else { Err((plan.source, mistakes)) }
+    let (plan, errors) = unformed::infer(&mut file, source, errors);
+    if errors.is_empty() { Ok(plan) } else { Err((plan.source, errors)) }
 }
 
 /// Builds a plan from the valid parts of a file, and returns all errors. The plan is only usable without errors.
 fn assemble(
     file: &ScenarioFile,
     source: Source,
-    mistakes: Vec<Diagnostic>,
+    errors: Vec<Diagnostic>,
 ) -> (Plan, Vec<Diagnostic>) {
     // An invalid value is replaced by its default, so the checks that depend on the value are skipped.
-    let has_all_keys = mistakes.is_empty();
-    let mut reader = ValueReader { source: &source, mistakes, notes: Vec::new() };
+    let has_all_keys = errors.is_empty();
+    let mut reader = ValueReader { source: &source, errors, notes: Vec::new() };
     let header = header::read(file, &mut reader);
-    let is_limit_known = reader.mistakes.is_empty();
+    let is_limit_known = reader.errors.is_empty();
     let nodes::Nodes { roster, nodes, formed, is_complete } =
         nodes::read(file, &header, &mut reader);
     let (formation, masters) = formed.unzip();
     let masters = masters.unwrap_or_default();
     let strict = file.script.value.strict.as_ref().is_none_or(|strict| strict.value);
-    let before = reader.mistakes.len();
+    let before = reader.errors.len();
     let workloads = workloads::read(file, &roster, &mut reader);
-    let has_all_workloads = has_all_keys && reader.mistakes.len() == before;
+    let has_all_workloads = has_all_keys && reader.errors.len() == before;
     let recording = recording::read(file.recording.as_ref(), &mut reader);
     let script::Script { steps, gaps } =
         script::read(&file.script, &[], &roster, header.start, &mut reader);
     let lesson = lesson::read(file, &steps, &mut reader);
     let test = snapshot_test::read(file.test.as_ref(), &mut reader);
-    let ValueReader { mut mistakes, notes, .. } = reader;
+    let ValueReader { errors: mut mistakes, notes, .. } = reader;
     let (mut directives, mut nodes_confs) = (file.config.0.clone(), Vec::new());
     for Located { value: node, .. } in &file.node {
         directives.extend_from_slice(&node.config.0);
@@ -268,10 +268,10 @@ fn assemble(
         mistakes.extend(validate::check(&plan, &gaps, limit, has_all_workloads));
     } else {
         // Some node definitions are invalid, so "unknown node" errors could be spurious.
-        let behind = mistakes.split_off(before);
-        mistakes.extend(behind.into_iter().filter(|at| at.topic != Topic::UnknownNode));
+        let later_errors = mistakes.split_off(before);
+        mistakes.extend(later_errors.into_iter().filter(|at| at.topic != Topic::UnknownNode));
     }
-    let (about_commands, unmodelled) = later::commands(&plan);
+    let (about_commands, unmodelled) = newer_commands::commands(&plan);
     plan.notes.extend(about_commands);
     mistakes.extend(unmodelled);
     (plan, mistakes)
@@ -319,7 +319,7 @@ impl Plan {
 #[derive(Debug)]
 struct ValueReader<'a> {
     source: &'a Source,
-    mistakes: Vec<Diagnostic>,
+    errors: Vec<Diagnostic>,
     notes: Vec<String>,
 }
 
@@ -336,21 +336,21 @@ impl ValueReader<'_> {
         what: &str,
         text: Option<&Located<String>>,
         default: T,
-        read: impl FnOnce(&str) -> Result<T, BadUnit>,
+        read: impl FnOnce(&str) -> Result<T, InvalidValue>,
     ) -> T {
         let Some(text) = text else { return default };
         read(&text.value).unwrap_or_else(|error| {
-            self.mistakes.push(bad_value(what, &text.value, self.inside_quotes(&text.span), error));
+            self.errors.push(bad_value(what, &text.value, self.inside_quotes(&text.span), error));
             default
         })
     }
 
     /// Returns the span of a TOML string without its quotes.
-    fn inside_quotes(&self, span: &Bytes) -> Bytes {
+    fn inside_quotes(&self, span: &ByteSpan) -> ByteSpan {
         self.source.inside_quotes(span)
     }
 
-    fn complain(&mut self, mistake: Diagnostic) {
-        self.mistakes.push(mistake);
+    fn report(&mut self, error: Diagnostic) {
+        self.errors.push(error);
     }
 }

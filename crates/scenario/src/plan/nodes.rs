@@ -2,8 +2,8 @@
 
 mod listed;
 
-pub(crate) use listed::mistakes_in as listing_mistakes;
-pub(super) use listed::place;
+pub(crate) use listed::listing_diagnostics as listing_mistakes;
+pub(super) use listed::span_in;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,8 +13,8 @@ use crate::file::{ClusterTable, Directive, Directives, NodeTable, NodesConf, Sce
 use crate::located::Located;
 use crate::plan::directive::bad_directive;
 use crate::plan::{Formation, Header, NodePlan, ValueReader, defects, start, versions};
-use crate::roster::{GroupKind, HOME, Roster};
-use crate::source::Bytes;
+use crate::roster::{GroupKind, DEFAULT_IP, Roster};
+use crate::source::ByteSpan;
 use crate::units;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{self, FormedMaster};
@@ -46,14 +46,14 @@ pub(super) struct Nodes {
 type Formed = (Formation, Vec<FormedMaster>);
 
 pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReader<'_>) -> Nodes {
-    let of_all = file.cluster.as_ref().map(|cluster| &cluster.value);
+    let shared = file.cluster.as_ref().map(|cluster| &cluster.value);
     let (version, rules) = (
-        of_all.and_then(|cluster| cluster.version.as_ref()),
-        of_all.and_then(|cluster| cluster.rules.as_ref()),
+        shared.and_then(|cluster| cluster.version.as_ref()),
+        shared.and_then(|cluster| cluster.rules.as_ref()),
     );
     let mut builder = Builder {
         version: versions::read(Version::default(), version, rules, reader),
-        defects: defects::read(of_all.and_then(|cluster| cluster.defects.as_ref()), reader),
+        defects: defects::read(shared.and_then(|cluster| cluster.defects.as_ref()), reader),
         header,
         roster: Roster::default(),
         nodes: Vec::new(),
@@ -62,33 +62,33 @@ pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReade
         shared: &file.config,
         reader,
     };
-    builder.try_out(&file.config);
-    let before = builder.reader.mistakes.len();
+    builder.check_directives(&file.config);
+    let before = builder.reader.errors.len();
     let formed = file.cluster.as_ref().and_then(|cluster| match &cluster.value.nodes {
         Some(listing) => builder.listed(listing, &cluster.value),
-        None if is_about_all_nodes(&cluster.value) && !file.node.is_empty() => None,
+        None if only_sets_defaults(&cluster.value) && !file.node.is_empty() => None,
         None => builder.cluster(&cluster.value, &cluster.span),
     });
     for node in &file.node {
         builder.node(&node.value);
     }
-    if builder.roster.is_empty() && builder.reader.mistakes.is_empty() {
+    if builder.roster.is_empty() && builder.reader.errors.is_empty() {
         let end = file.script.span.start;
-        let mistake = Diagnostic::new("the scenario has no nodes", end..end, "expected `[cluster]` or `[[node]]`");
+        let error = Diagnostic::new("the scenario has no nodes", end..end, "expected `[cluster]` or `[[node]]`");
         builder
             .reader
-            .complain(mistake.hint("add `[cluster]` with `masters = 3`, or one `[[node]]` table per node"));
+            .report(error.hint("add `[cluster]` with `masters = 3`, or one `[[node]]` table per node"));
     }
-    let (earlier, own) = builder.reader.mistakes.split_at(before);
+    let (earlier, own) = builder.reader.errors.split_at(before);
     let is_complete = !builder.roster.is_empty()
         && own.is_empty()
-        && earlier.iter().all(|mistake| mistake.topic != Topic::Structure);
+        && earlier.iter().all(|error| error.topic != Topic::Structure);
     Nodes { roster: builder.roster, nodes: builder.nodes, formed, is_complete }
 }
 
 /// Returns true if `[cluster]` defines no nodes and only sets the version, rules or defects for the
 /// `[[node]]` entries.
-fn is_about_all_nodes(cluster: &ClusterTable) -> bool {
+fn only_sets_defaults(cluster: &ClusterTable) -> bool {
     let ClusterTable { version, rules, defects, .. } = cluster;
     let about_all = ClusterTable {
         version: version.clone(),
@@ -106,22 +106,22 @@ struct Builder<'a, 's> {
     roster: Roster,
     nodes: Vec<NodePlan>,
     /// The source location of each node's address.
-    places: Vec<Bytes>,
-    ids: BTreeMap<NodeId, Bytes>,
+    places: Vec<ByteSpan>,
+    ids: BTreeMap<NodeId, ByteSpan>,
     shared: &'a Directives,
     reader: &'a mut ValueReader<'s>,
 }
 
 impl Builder<'_, '_> {
     /// Validates the shared directives, so that each error is reported once rather than per node.
-    fn try_out(&mut self, directives: &Directives) {
+    fn check_directives(&mut self, directives: &Directives) {
         let mut config = Config::of(self.version);
         for directive in &directives.0 {
             self.set(&mut config, directive, 0);
         }
     }
 
-    fn cluster(&mut self, cluster: &ClusterTable, table: &Bytes) -> Option<Formed> {
+    fn cluster(&mut self, cluster: &ClusterTable, table: &ByteSpan) -> Option<Formed> {
         let masters = cluster.masters.value;
         let replicas = cluster.replicas_per_master.as_ref().map_or(0, |replicas| replicas.value);
         let first = cluster.first_port.as_ref().map_or(7_000, |port| port.value);
@@ -130,28 +130,28 @@ impl Builder<'_, '_> {
         if masters == 0 && span.is_empty() {
             // An invalid `masters` has already been reported and removed, so do not report it as
             // missing.
-            if self.reader.mistakes.iter().any(|mistake| mistake.topic == Topic::Structure) {
+            if self.reader.errors.iter().any(|error| error.topic == Topic::Structure) {
                 return None;
             }
             let message = "`[cluster]` needs `masters` or `nodes`";
-            let mistake = Diagnostic::new(message, table.clone(), "missing in this table");
+            let error = Diagnostic::new(message, table.clone(), "missing in this table");
             let hint = "`masters` is the number of masters; `nodes` is the CLUSTER NODES output of an existing cluster";
-            self.reader.complain(mistake.hint(hint));
+            self.reader.report(error.hint(hint));
             return None;
         }
         if let Some(zones) = &cluster.zone_hosts {
             let message = "`zone-hosts` has no effect";
-            let mistake = Diagnostic::new(message, zones.span.clone(), "only applies to a cluster defined by `nodes`");
-            self.reader.complain(mistake.hint("use `zones` to distribute the nodes across zones"));
+            let error = Diagnostic::new(message, zones.span.clone(), "only applies to a cluster defined by `nodes`");
+            self.reader.report(error.hint("use `zones` to distribute the nodes across zones"));
         }
         if masters == 0 {
-            let mistake = Diagnostic::new("the cluster has no nodes", span, "expected at least 1");
-            self.reader.complain(mistake);
+            let error = Diagnostic::new("the cluster has no nodes", span, "expected at least 1");
+            self.reader.report(error);
             return None;
         }
         if !(1..=PORT_MAX).contains(&first) {
-            let place = cluster.first_port.as_ref().map_or(0..0, |port| port.span.clone());
-            self.port_out_of_range("first-port", place);
+            let span = cluster.first_port.as_ref().map_or(0..0, |port| port.span.clone());
+            self.port_out_of_range("first-port", span);
             return None;
         }
         self.must_be_in_cluster_mode();
@@ -159,16 +159,16 @@ impl Builder<'_, '_> {
         // If there are too many nodes, point at the larger of the two counts.
         let greater = cluster.replicas_per_master.as_ref().filter(|given| given.value > masters);
         let greater = greater.map_or(&span, |given| &given.span);
-        if let Some(mistake) = too_many(masters, count, first, formed, greater) {
-            self.reader.complain(mistake);
+        if let Some(error) = too_many(masters, count, first, formed, greater) {
+            self.reader.report(error);
             return None;
         }
         for port in (first..=PORT_MAX).take(count as usize) {
             let config = self.configure(port, &Directives::default(), self.version);
-            self.add(SocketAddr::new(HOME, port), config, span.clone());
+            self.add(SocketAddr::new(DEFAULT_IP, port), config, span.clone());
         }
         if let Some(zones) = &cluster.zones {
-            self.deal(&zones.value, &zones.span, masters as usize);
+            self.assign_zones(&zones.value, &zones.span, masters as usize);
         }
         let (start, spread) = start::of(cluster, formed, self.header, self.reader);
         // `too_many` has already rejected counts that do not fit.
@@ -180,34 +180,34 @@ impl Builder<'_, '_> {
     /// Reports a shared `cluster-enabled no`, which would make the `[cluster]` nodes standalone
     /// servers.
     fn must_be_in_cluster_mode(&mut self) {
-        let said = self.shared.0.iter().rfind(|directive| directive.is(CLUSTER_ENABLED));
-        let Some(said) = said.filter(|said| said.value.value.eq_ignore_ascii_case("no")) else {
+        let directive = self.shared.0.iter().rfind(|directive| directive.is(CLUSTER_ENABLED));
+        let Some(directive) = directive.filter(|directive| directive.value.value.eq_ignore_ascii_case("no")) else {
             return;
         };
         let message = "standalone servers cannot form a cluster";
         let label = "the nodes of `[cluster]` must be in cluster mode";
-        let mistake = Diagnostic::new(message, said.value.span.clone(), label);
+        let error = Diagnostic::new(message, directive.value.span.clone(), label);
         let hint =
             "for a standalone server, add a `[[node]]` with `config = { cluster-enabled = false }`";
-        self.reader.complain(mistake.hint(hint));
+        self.reader.report(error.hint(hint));
     }
 
     /// Distributes the nodes across zones. A master's replicas are numbered `masters` apart, and
     /// each goes to the next zone.
-    fn deal(&mut self, zones: &[Located<String>], span: &Bytes, masters: usize) {
+    fn assign_zones(&mut self, zones: &[Located<String>], span: &ByteSpan, masters: usize) {
         if zones.is_empty() {
-            let mistake = Diagnostic::new("`zones` is empty", span.clone(), "expected at least one zone");
-            self.reader.complain(mistake.hint("list the zones, as in `zones = [\"a\", \"b\", \"c\"]`"));
+            let error = Diagnostic::new("`zones` is empty", span.clone(), "expected at least one zone");
+            self.reader.report(error.hint("list the zones, as in `zones = [\"a\", \"b\", \"c\"]`"));
             return;
         }
         for (at, zone) in zones.iter().enumerate() {
             if let Some(first) = zones[..at].iter().find(|other| other.value == zone.value) {
                 let message = format!("duplicate zone `{}`", zone.value);
-                let mistake = Diagnostic::new(message, zone.span.clone(), "listed again here");
-                self.reader.complain(mistake.see(first.span.clone(), "first listed here"));
+                let error = Diagnostic::new(message, zone.span.clone(), "listed again here");
+                self.reader.report(error.see(first.span.clone(), "first listed here"));
             }
         }
-        let wrong = zones.iter().filter(|zone| !self.is_name(GroupKind::Zone, zone)).count();
+        let wrong = zones.iter().filter(|zone| !self.check_group_name(GroupKind::Zone, zone)).count();
         if wrong > 0 {
             return;
         }
@@ -219,7 +219,7 @@ impl Builder<'_, '_> {
             if self.roster.group(GroupKind::Zone, &zone.value).is_empty() {
                 let message = format!("no node is in zone `{}`", zone.value);
                 let label = "there are fewer nodes than zones";
-                self.reader.complain(Diagnostic::new(message, zone.span.clone(), label));
+                self.reader.report(Diagnostic::new(message, zone.span.clone(), label));
             }
         }
     }
@@ -232,42 +232,42 @@ impl Builder<'_, '_> {
     }
 
     fn join(&mut self, kind: GroupKind, name: &Located<String>, node: NodeNo) {
-        if self.is_name(kind, name) {
+        if self.check_group_name(kind, name) {
             self.roster.join(kind, &name.value, node);
         }
     }
 
     /// Returns true if `name` is a valid zone or host name, and reports an error otherwise.
-    fn is_name(&mut self, kind: GroupKind, name: &Located<String>) -> bool {
+    fn check_group_name(&mut self, kind: GroupKind, name: &Located<String>) -> bool {
         let is_name = is_group_name(&name.value);
         if !is_name {
             let message = format!("invalid {} name", kind.word());
             let span = self.reader.inside_quotes(&name.span);
             let label = "expected letters, digits, `-`, `_` and `.`";
-            self.reader.complain(Diagnostic::new(message, span, label));
+            self.reader.report(Diagnostic::new(message, span, label));
         }
         is_name
     }
 
     /// Checks the port range. Standalone servers have no bus port, so they can use any nonzero
     /// port.
-    fn port_is_possible(&mut self, port: &Located<u16>, mode: Mode) {
+    fn check_port(&mut self, port: &Located<u16>, mode: Mode) {
         match mode {
             Mode::Cluster if !(1..=PORT_MAX).contains(&port.value) => {
                 self.port_out_of_range("port", port.span.clone());
             }
             Mode::Standalone if port.value == 0 => {
                 let label = "port 0 cannot be used";
-                let mistake = Diagnostic::new("`port` is out of range", port.span.clone(), label);
-                self.reader.complain(mistake);
+                let error = Diagnostic::new("`port` is out of range", port.span.clone(), label);
+                self.reader.report(error);
             }
             _ => {}
         }
     }
 
-    fn port_out_of_range(&mut self, key: &str, place: Bytes) {
+    fn port_out_of_range(&mut self, key: &str, span: ByteSpan) {
         let label = format!("must be between 1 and {PORT_MAX}, because the bus port is {BUS_OFFSET} higher");
-        self.reader.complain(Diagnostic::new(format!("`{key}` is out of range"), place, label));
+        self.reader.report(Diagnostic::new(format!("`{key}` is out of range"), span, label));
     }
 
     fn node(&mut self, node: &NodeTable) {
@@ -276,11 +276,11 @@ impl Builder<'_, '_> {
             versions::read(self.version, node.version.as_ref(), node.rules.as_ref(), self.reader);
         let mut config = self.configure(port, &node.config, version);
         config.defects = config.defects.and(defects::read(node.defects.as_ref(), self.reader));
-        self.port_is_possible(&node.port, config.mode);
+        self.check_port(&node.port, config.mode);
         if config.mode == Mode::Standalone {
-            self.has_no_identity(node);
+            self.reject_cluster_keys(node);
         }
-        let ip = self.reader.unit("a unicast IP address", node.ip.as_ref(), HOME, units::address);
+        let ip = self.reader.unit("a unicast IP address", node.ip.as_ref(), DEFAULT_IP, units::address);
         let address = SocketAddr::new(ip, port);
         if node.member.as_ref().is_some_and(|member| member.value) {
             return self.change_member(node, address, config);
@@ -304,20 +304,20 @@ impl Builder<'_, '_> {
         let Some(member) = self.roster.at(address) else {
             let message = format!("`[cluster]` has no node {address}");
             let label = "`member = true` requires a node that `[cluster]` defines";
-            self.reader.complain(Diagnostic::new(message, node.port.span.clone(), label));
+            self.reader.report(Diagnostic::new(message, node.port.span.clone(), label));
             return;
         };
         if let Some(real) = node.real.as_ref().filter(|real| real.value) {
             let message = "a `[cluster]` node cannot be a real server";
             let label = "not allowed with `member = true`";
-            self.reader.complain(Diagnostic::new(message, real.span.clone(), label));
+            self.reader.report(Diagnostic::new(message, real.span.clone(), label));
         }
         let id = node.id.as_ref().map(|id| ("id", &id.span));
         let nodes_conf = node.nodes_conf.as_ref().map(|conf| ("nodes-conf", &conf.span));
         for (key, span) in id.into_iter().chain(nodes_conf) {
             let message = format!("cannot set `{key}` for a `[cluster]` node");
             let label = "not allowed with `member = true`";
-            self.reader.complain(Diagnostic::new(message, span.clone(), label));
+            self.reader.report(Diagnostic::new(message, span.clone(), label));
         }
         let (pids, offset) = (self.pids(node), self.clock_offset(node.clock_offset.as_ref()));
         self.join_groups(node, member);
@@ -327,7 +327,7 @@ impl Builder<'_, '_> {
     }
 
     /// Reports cluster-only keys on a standalone server.
-    fn has_no_identity(&mut self, node: &NodeTable) {
+    fn reject_cluster_keys(&mut self, node: &NodeTable) {
         let id = node.id.as_ref().map(|id| &id.span);
         let nodes_conf = node.nodes_conf.as_ref().map(|conf| &conf.span);
         let defects = node.defects.as_ref().map(|defects| &defects.span);
@@ -335,7 +335,7 @@ impl Builder<'_, '_> {
             if let Some(span) = span {
                 let message = format!("a standalone server cannot have {what}");
                 let label = "this node has `cluster-enabled = false`";
-                self.reader.complain(Diagnostic::new(message, span.clone(), label));
+                self.reader.report(Diagnostic::new(message, span.clone(), label));
             }
         }
     }
@@ -344,30 +344,30 @@ impl Builder<'_, '_> {
     fn clock_offset(&mut self, text: Option<&Located<String>>) -> i64 {
         let offset = self.reader.unit("a duration", text, 0, units::signed_duration);
         let shown = self.header.start.0.checked_add_signed(offset);
-        if let Some(text) = text.filter(|_| !shown.map(Wall).is_some_and(units::can_be_lived_in)) {
+        if let Some(text) = text.filter(|_| !shown.map(Wall).is_some_and(units::is_supported_date)) {
             let span = self.reader.inside_quotes(&text.span);
             let message = "`clock-offset` is out of range";
             let label = "the clock must stay between the years 1970 and 2099";
-            self.reader.complain(Diagnostic::new(message, span, label));
+            self.reader.report(Diagnostic::new(message, span, label));
         }
         offset
     }
 
     /// Adds a node. Returns false if its address is already in use.
-    fn add(&mut self, address: SocketAddr, config: Config, place: Bytes) -> bool {
+    fn add(&mut self, address: SocketAddr, config: Config, span: ByteSpan) -> bool {
         let added = match self.roster.add(address) {
             Ok(added) => added,
             Err(taken) => {
                 let message = format!("two nodes have the address {address}");
                 let first = self.places[taken.index()].clone();
-                let mistake = Diagnostic::new(message, place, "used again here");
-                self.reader.complain(mistake.see(first, "first used here"));
+                let error = Diagnostic::new(message, span, "used again here");
+                self.reader.report(error.see(first, "first used here"));
                 return false;
             }
         };
         self.roster.configure(added, &config);
-        self.bus_port_is_free(added, &place);
-        self.places.push(place);
+        self.check_bus_port(added, &span);
+        self.places.push(span);
         self.nodes.push(NodePlan {
             address,
             config,
@@ -381,7 +381,7 @@ impl Builder<'_, '_> {
     }
 
     /// Reports a conflict between one node's bus port and another node's client port.
-    fn bus_port_is_free(&mut self, node: NodeNo, place: &Bytes) {
+    fn check_bus_port(&mut self, node: NodeNo, span: &ByteSpan) {
         let address = self.roster.address(node);
         let at = |port: Option<u16>| self.roster.at(SocketAddr::new(address.ip(), port?));
         let above = at(address.port().checked_add(BUS_OFFSET));
@@ -393,8 +393,8 @@ impl Builder<'_, '_> {
         let message = format!("port {port} is used twice");
         let label = format!("the bus port of {} is {port}", port - BUS_OFFSET);
         let first = self.places[other.index()].clone();
-        let mistake = Diagnostic::new(message, place.clone(), label);
-        self.reader.complain(mistake.see(first, "the other node"));
+        let error = Diagnostic::new(message, span.clone(), label);
+        self.reader.report(error.see(first, "the other node"));
     }
 
     /// Builds a node's configuration from the shared directives and its own, which take precedence.
@@ -417,8 +417,8 @@ impl Builder<'_, '_> {
                 }
             }
         }
-        let is_said = lines.iter().any(|(name, _)| name.eq_ignore_ascii_case("cluster-enabled"));
-        if config.mode == Mode::Cluster && !is_said {
+        let is_explicit = lines.iter().any(|(name, _)| name.eq_ignore_ascii_case("cluster-enabled"));
+        if config.mode == Mode::Cluster && !is_explicit {
             // Redis defaults to `no`, so a cluster node's redis.conf must contain this line.
             lines.insert(1, ("cluster-enabled".to_owned(), "yes".to_owned()));
         }
@@ -430,15 +430,15 @@ impl Builder<'_, '_> {
         let Directive { name, value } = directive;
         if directive.is("port") {
             let message = "`port` cannot be set as a directive";
-            let mistake = Diagnostic::new(message, name.span.clone(), "not allowed here");
-            self.reader.complain(mistake.hint("set `port = …` in the `[[node]]` table"));
+            let diagnostic = Diagnostic::new(message, name.span.clone(), "not allowed here");
+            self.reader.report(diagnostic.hint("set `port = …` in the `[[node]]` table"));
             return None;
         }
         let text = for_port(&value.value, port);
         match config.set(&name.value, &text) {
             Ok(()) => Some(text),
             Err(error) => {
-                self.reader.complain(bad_directive(directive, &error, config.version));
+                self.reader.report(bad_directive(directive, &error, config.version));
                 None
             }
         }
@@ -452,13 +452,13 @@ impl Builder<'_, '_> {
                 Some(other) => format!("unexpected character `{}`", other.escape_debug()),
                 None => format!("found {} digits", text.value.len()),
             };
-            let mistake = Diagnostic::new("invalid node ID", span, label);
-            self.reader.complain(mistake.hint("a node ID is 40 lowercase hexadecimal digits"));
+            let error = Diagnostic::new("invalid node ID", span, label);
+            self.reader.report(error.hint("a node ID is 40 lowercase hexadecimal digits"));
             return None;
         };
         if let Some(first) = self.ids.insert(id, span.clone()) {
-            let mistake = Diagnostic::new("duplicate node ID", span, "used again here");
-            self.reader.complain(mistake.see(first, "first used here"));
+            let error = Diagnostic::new("duplicate node ID", span, "used again here");
+            self.reader.report(error.see(first, "first used here"));
         }
         Some(id)
     }
@@ -468,8 +468,8 @@ impl Builder<'_, '_> {
         if let Some(list) = &node.pids {
             if let Some(pid) = &node.pid {
                 let message = "`pid` and `pids` cannot be used together";
-                let mistake = Diagnostic::new(message, list.span.clone(), "use only one of them");
-                self.reader.complain(mistake.see(pid.span.clone(), "`pid` is set here"));
+                let error = Diagnostic::new(message, list.span.clone(), "use only one of them");
+                self.reader.report(error.see(pid.span.clone(), "`pid` is set here"));
             }
             pids.extend(&list.value);
         }
@@ -477,7 +477,7 @@ impl Builder<'_, '_> {
             if !(1..=PID_MAX).contains(&pid.value) {
                 let label = format!("must be between 1 and {PID_MAX}");
                 let message = "process ID out of range";
-                self.reader.complain(Diagnostic::new(message, pid.span.clone(), label));
+                self.reader.report(Diagnostic::new(message, pid.span.clone(), label));
             }
         }
         pids.iter().map(|pid| pid.value).collect()
@@ -491,8 +491,8 @@ impl Builder<'_, '_> {
             )),
             (NodesConf::Exists(true), None) => {
                 let message = "`nodes-conf = true` requires an `id`";
-                let mistake = Diagnostic::new(message, conf.span.clone(), "the file must contain the node's ID");
-                self.reader.complain(mistake.hint("add an `id` to this node"));
+                let error = Diagnostic::new(message, conf.span.clone(), "the file must contain the node's ID");
+                self.reader.report(error.hint("add an `id` to this node"));
                 None
             }
             (NodesConf::Text(text), id) => {
@@ -503,7 +503,7 @@ impl Builder<'_, '_> {
     }
 
     /// Checks that `id` matches the `myself` entry of the node's nodes.conf.
-    fn check_myself(&mut self, text: &str, id: Option<NodeId>, span: &Bytes) {
+    fn check_myself(&mut self, text: &str, id: Option<NodeId>, span: &ByteSpan) {
         let myself = text.lines().find(|line| line.contains("myself"));
         let own = myself.and_then(|line| line.split(' ').next()?.parse::<NodeId>().ok());
         if let (Some(id), Some(own)) = (id, own)
@@ -511,7 +511,7 @@ impl Builder<'_, '_> {
         {
             let message = "`id` does not match the node's nodes.conf";
             let label = format!("the `myself` entry has ID {own}");
-            self.reader.complain(Diagnostic::new(message, span.clone(), label));
+            self.reader.report(Diagnostic::new(message, span.clone(), label));
         }
     }
 }
@@ -522,15 +522,15 @@ fn too_many(
     count: u64,
     first: u16,
     formed: bool,
-    span: &Bytes,
+    span: &ByteSpan,
 ) -> Option<Diagnostic> {
-    let room = u64::from(PORT_MAX) + 1 - u64::from(first);
+    let available = u64::from(PORT_MAX) + 1 - u64::from(first);
     let (message, label) = if formed && masters > u32::from(SLOTS) {
         let message = format!("{masters} masters cannot share {SLOTS} slots");
         (message, "each master needs at least one slot".to_owned())
-    } else if count > room {
+    } else if count > available {
         let message = format!("not enough ports for {count} nodes");
-        (message, format!("ports {first} to {PORT_MAX} allow at most {room} nodes"))
+        (message, format!("ports {first} to {PORT_MAX} allow at most {available} nodes"))
     } else if count > NODES_MAX {
         (format!("too many nodes: {count}"), format!("the maximum is {NODES_MAX}, including replicas"))
     } else {

@@ -21,31 +21,31 @@ use std::sync::Arc;
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
 use crate::plan::ValueReader;
-use crate::plan::nodes::place;
+use crate::plan::nodes::span_in;
 use sim_engine::codec::split_args;
-use sim_engine::stage::external::{ClientAct, ExternalAct, RecordedAct};
-use sim_engine::world::remote::RemoteAct;
+use sim_engine::stage::external::{ClientAction, ExternalAction, RecordedAction};
+use sim_engine::world::remote::RemoteAction;
 use sim_store::time::Time;
 
 /// Parses a recording, stopping at the first invalid line.
 pub(super) fn read(
     text: Option<&Located<String>>,
     reader: &mut ValueReader<'_>,
-) -> Vec<RecordedAct> {
+) -> Vec<RecordedAction> {
     let Some(text) = text else { return Vec::new() };
     let (mut acts, mut begin) = (Vec::new(), 0);
     for line in text.value.split_inclusive('\n') {
         let end = begin + line.trim_end().len();
         if !line.trim().is_empty() {
-            let last = acts.last().map_or(Time::ZERO, |last: &RecordedAct| last.at);
+            let last = acts.last().map_or(Time::ZERO, |last: &RecordedAction| last.at);
             match act(line.trim()).filter(|act| act.at >= last) {
                 Some(act) => acts.push(act),
                 None => {
                     let label = "expected a time (in order), a client number and an action";
                     let message = "invalid line in the recording";
                     let hint = "a valid line looks like `+5.003412s 1: SET key value`";
-                    let mistake = Diagnostic::new(message, place(text, &(begin..end)), label);
-                    reader.complain(mistake.hint(hint));
+                    let error = Diagnostic::new(message, span_in(text, &(begin..end)), label);
+                    reader.report(error.hint(hint));
                     return acts;
                 }
             }
@@ -55,13 +55,13 @@ pub(super) fn read(
     acts
 }
 
-fn act(line: &str) -> Option<RecordedAct> {
+fn act(line: &str) -> Option<RecordedAction> {
     let (at, rest) = timed(line)?;
     let act = match rest.strip_prefix("link ") {
         Some(rest) => act_of_server(rest)?,
         None => act_of_client(rest)?,
     };
-    Some(RecordedAct { at, act })
+    Some(RecordedAction { at, act })
 }
 
 /// Splits a line into its timestamp and the remainder.
@@ -76,29 +76,29 @@ fn timed(line: &str) -> Option<(Time, &str)> {
     Some((at, rest))
 }
 
-fn act_of_server(rest: &str) -> Option<ExternalAct> {
+fn act_of_server(rest: &str) -> Option<ExternalAction> {
     let digits = rest.find(|c: char| !c.is_ascii_digit())?;
     let (link, what) = rest.split_at(digits);
     let act = match what {
-        " is accepted" => RemoteAct::Accept,
-        " closes" => RemoteAct::Close,
+        " is accepted" => RemoteAction::Accept,
+        " closes" => RemoteAction::Close,
         _ => match what.strip_prefix(':') {
-            Some(message) => RemoteAct::Say(bytes::read(message)?),
+            Some(message) => RemoteAction::Say(bytes::read(message)?),
             None => {
                 let (from, to) = what.strip_prefix(" from ")?.split_once(" to ")?;
-                RemoteAct::Connect(from.parse().ok()?, to.parse().ok()?)
+                RemoteAction::Connect(from.parse().ok()?, to.parse().ok()?)
             }
         },
     };
-    Some(ExternalAct::Server(link.parse().ok()?, act))
+    Some(ExternalAction::Server(link.parse().ok()?, act))
 }
 
-fn act_of_client(rest: &str) -> Option<ExternalAct> {
+fn act_of_client(rest: &str) -> Option<ExternalAction> {
     let digits = rest.find(|c: char| !c.is_ascii_digit())?;
     let (client, what) = rest.split_at(digits);
     let act = match what.strip_prefix(": ") {
-        Some(command) => ClientAct::Send(Arc::new(split_args(command.as_bytes())?)),
-        None if what == " closes" => ClientAct::Close,
+        Some(command) => ClientAction::Send(Arc::new(split_args(command.as_bytes())?)),
+        None if what == " closes" => ClientAction::Close,
         None => {
             // Recordings from early releases do not include the client's port.
             let ends = what.strip_prefix(" connects to ")?;
@@ -106,15 +106,15 @@ fn act_of_client(rest: &str) -> Option<ExternalAct> {
                 Some((to, port)) => (to, Some(port.parse().ok()?)),
                 None => (ends, None),
             };
-            ClientAct::Connect(to.parse().ok()?, port)
+            ClientAction::Connect(to.parse().ok()?, port)
         }
     };
-    Some(ExternalAct::Client(client.parse().ok()?, act))
+    Some(ExternalAction::Client(client.parse().ok()?, act))
 }
 
 /// Appends one line to a recording. This is a hot path, since it runs for every command in a
 /// session.
-pub fn write_line(at: Time, act: &ExternalAct, text: &mut String) {
+pub fn write_line(at: Time, act: &ExternalAction, text: &mut String) {
     let mut digits = itoa::Buffer::new();
     text.push('+');
     text.push_str(digits.format(at.0 / 1_000_000));
@@ -123,11 +123,11 @@ pub fn write_line(at: Time, act: &ExternalAct, text: &mut String) {
     text.push_str(&digits.format(1_000_000 + at.0 % 1_000_000)[1..]);
     text.push_str("s ");
     match act {
-        ExternalAct::Client(client, act) => {
+        ExternalAction::Client(client, act) => {
             text.push_str(digits.format(*client));
             write_act_of_client(act, text);
         }
-        ExternalAct::Server(link, act) => {
+        ExternalAction::Server(link, act) => {
             text.push_str("link ");
             text.push_str(digits.format(*link));
             write_act_of_server(act, text);
@@ -136,30 +136,30 @@ pub fn write_line(at: Time, act: &ExternalAct, text: &mut String) {
     text.push('\n');
 }
 
-fn write_act_of_server(act: &RemoteAct, text: &mut String) {
+fn write_act_of_server(act: &RemoteAction, text: &mut String) {
     match act {
-        RemoteAct::Connect(from, to) => {
+        RemoteAction::Connect(from, to) => {
             let _ = write!(text, " from {from} to {to}");
         }
-        RemoteAct::Accept => text.push_str(" is accepted"),
-        RemoteAct::Close => text.push_str(" closes"),
-        RemoteAct::Say(message) => {
+        RemoteAction::Accept => text.push_str(" is accepted"),
+        RemoteAction::Close => text.push_str(" closes"),
+        RemoteAction::Say(message) => {
             text.push(':');
             bytes::write(message, text);
         }
     }
 }
 
-fn write_act_of_client(act: &ClientAct, text: &mut String) {
+fn write_act_of_client(act: &ClientAction, text: &mut String) {
     match act {
-        ClientAct::Connect(to, port) => {
+        ClientAction::Connect(to, port) => {
             let _ = write!(text, " connects to {to}");
             if let Some(port) = port {
                 let _ = write!(text, " from {port}");
             }
         }
-        ClientAct::Close => text.push_str(" closes"),
-        ClientAct::Send(words) => {
+        ClientAction::Close => text.push_str(" closes"),
+        ClientAction::Send(words) => {
             text.push(':');
             for word in words.iter() {
                 text.push(' ');
@@ -199,35 +199,35 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn acts() -> impl Strategy<Value = ExternalAct> {
+    fn acts() -> impl Strategy<Value = ExternalAction> {
         let address = || any::<u16>().prop_map(|port| ([127, 0, 0, 1], port).into());
         let of_server = prop_oneof![
-            (address(), address()).prop_map(|(from, to)| RemoteAct::Connect(from, to)),
-            prop::collection::vec(any::<u8>(), 0..20).prop_map(RemoteAct::Say),
-            Just(RemoteAct::Accept),
-            Just(RemoteAct::Close),
+            (address(), address()).prop_map(|(from, to)| RemoteAction::Connect(from, to)),
+            prop::collection::vec(any::<u8>(), 0..20).prop_map(RemoteAction::Say),
+            Just(RemoteAction::Accept),
+            Just(RemoteAction::Close),
         ];
         prop_oneof![
-            (any::<u32>(), acts_of_clients()).prop_map(|(at, act)| ExternalAct::Client(at, act)),
-            (any::<u32>(), of_server).prop_map(|(at, act)| ExternalAct::Server(at, act)),
+            (any::<u32>(), acts_of_clients()).prop_map(|(at, act)| ExternalAction::Client(at, act)),
+            (any::<u32>(), of_server).prop_map(|(at, act)| ExternalAction::Server(at, act)),
         ]
     }
 
-    fn acts_of_clients() -> impl Strategy<Value = ClientAct> {
+    fn acts_of_clients() -> impl Strategy<Value = ClientAction> {
         let word = prop::collection::vec(any::<u8>(), 0..20);
         let words = prop::collection::vec(word, 1..5);
         prop_oneof![
-            words.prop_map(|words| ClientAct::Send(Arc::new(words))),
+            words.prop_map(|words| ClientAction::Send(Arc::new(words))),
             any::<(u16, Option<u16>)>()
-                .prop_map(|(port, own)| ClientAct::Connect(([127, 0, 0, 1], port).into(), own)),
-            Just(ClientAct::Close),
+                .prop_map(|(port, own)| ClientAction::Connect(([127, 0, 0, 1], port).into(), own)),
+            Just(ClientAction::Close),
         ]
     }
 
     proptest! {
         #[test]
-        fn what_is_written_is_read_as_it_was(at in 0..1_u64 << 50, act in acts()) {
-            let recorded = RecordedAct { at: Time(at), act };
+        fn lines_round_trip(at in 0..1_u64 << 50, act in acts()) {
+            let recorded = RecordedAction { at: Time(at), act };
             let mut text = String::new();
             write_line(recorded.at, &recorded.act, &mut text);
             let line = text.strip_suffix('\n').unwrap();
@@ -236,7 +236,7 @@ mod tests {
         }
 
         #[test]
-        fn any_line_is_read_or_refused(line in "\\+?[0-9.]{0,9}s? ?[0-9]{0,3}:? ?.{0,12}") {
+        fn arbitrary_line_never_panics(line in "\\+?[0-9.]{0,9}s? ?[0-9]{0,3}:? ?.{0,12}") {
             let _ = act(&line);
         }
     }

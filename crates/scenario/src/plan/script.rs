@@ -7,13 +7,13 @@ use std::net::SocketAddr;
 use crate::diagnostic::Diagnostic;
 use crate::file::{RepeatTable, ScriptStep, ScriptTable};
 use crate::located::Located;
-use crate::plan::braces::{self, Braces};
+use crate::plan::placeholders::{self, PlaceholderScope};
 use crate::plan::{PlannedStep, ValueReader};
 use crate::roster::Roster;
-use crate::source::{Bytes, Source};
-use crate::step::{self, Command, Context, Entry, Nameable, Step, TypedLine};
-use crate::template::{self, Meaning, Named};
-use crate::units::several;
+use crate::source::{ByteSpan, Source};
+use crate::step::{self, Command, Context, Entry, LetValue, Step, TypedLine};
+use crate::template::{self, PlaceholderValue, BoundValue};
+use crate::units::plural;
 use crate::words::Line;
 use sim_engine::network::NodeNo;
 use sim_store::time::Wall;
@@ -38,10 +38,10 @@ pub(super) fn read(
 ) -> Script {
     let (source, mut roster) = (reader.source, roster.clone());
     for address in moved_to(&script.value.steps, source, Context { roster: &roster, start }) {
-        roster.add_later(address);
+        roster.add_future_address(address);
     }
     let context = Context { roster: &roster, start };
-    let all_names = braces::names_given(lines(&script.value.steps).into_iter());
+    let all_names = placeholders::defined_names(lines(&script.value.steps).into_iter());
     let names = earlier.iter().filter_map(|step| defined_name(&step.step)).collect();
     let mut block = StepReader { source, context, names, all_names, invalid: Vec::new(), reader };
     let steps = block.read(&script.value.steps, false);
@@ -49,10 +49,10 @@ pub(super) fn read(
     let gaps = block.invalid.iter().map(|line| gap(line).unwrap_or(steps.len())).collect();
     // Invalid entries were removed and already reported. A generated script has no span, and may be
     // empty because its steps are added later.
-    if script.value.steps.is_empty() && !script.span.is_empty() && reader.mistakes.is_empty() {
-        let mistake =
+    if script.value.steps.is_empty() && !script.span.is_empty() && reader.errors.is_empty() {
+        let error =
             Diagnostic::new("the script has no steps", script.span.clone(), "expected at least one step");
-        reader.complain(mistake.hint("add steps, such as `steps = [\"start all\", \"wait 5s\"]`"));
+        reader.report(error.hint("add steps, such as `steps = [\"start all\", \"wait 5s\"]`"));
     }
     Script { steps, gaps }
 }
@@ -61,7 +61,7 @@ struct StepReader<'a, 's> {
     source: &'a Source,
     context: Context<'a>,
     /// The names defined by `let` so far, each with a sample value.
-    names: BTreeMap<String, Named>,
+    names: BTreeMap<String, BoundValue>,
     /// The names defined anywhere in the script.
     all_names: BTreeSet<String>,
     /// The file offsets of invalid lines that might have changed the cluster.
@@ -87,15 +87,15 @@ impl StepReader<'_, '_> {
             let line = Line::new(text.clone(), entry.span.clone(), self.source);
             let line = match self.as_typed(line, &mut steps) {
                 Ok(line) => line,
-                Err(mistake) => {
+                Err(error) => {
                     last_is_known = false;
-                    self.reject(text, &entry.span, mistake);
+                    self.reject(text, &entry.span, error);
                     continue;
                 }
             };
-            if let Some(mistake) = self.braces(&line, repeated) {
+            if let Some(error) = self.braces(&line, repeated) {
                 last_is_known = false;
-                self.reject(&line.text, &entry.span, mistake);
+                self.reject(&line.text, &entry.span, error);
                 continue;
             }
             let shown = template::expand(&line.text, |braces| self.example(braces, repeated));
@@ -121,13 +121,13 @@ impl StepReader<'_, '_> {
                 Ok(Entry::Typed(_)) if last_is_known => {
                     let typed = TypedLine { text: typed(&line.text), span: line.whole() };
                     if let Err(typed) = type_into(steps.last_mut(), typed, has_names) {
-                        self.reject(text, &entry.span, not_read(typed, steps.last()));
+                        self.reject(text, &entry.span, unexpected_input(typed, steps.last()));
                     }
                 }
                 Ok(Entry::Typed(_)) => {}
-                Err(mistake) => {
+                Err(error) => {
                     last_is_known = false;
-                    self.reject(&line.text, &entry.span, mistake);
+                    self.reject(&line.text, &entry.span, error);
                 }
             }
         }
@@ -135,13 +135,13 @@ impl StepReader<'_, '_> {
     }
 
     /// Reports an invalid line, and limits the follow-up errors that leaving it out would cause.
-    fn reject(&mut self, text: &str, span: &Bytes, mistake: Diagnostic) {
-        self.reader.complain(mistake);
+    fn reject(&mut self, text: &str, span: &ByteSpan, error: Diagnostic) {
+        self.reader.report(error);
         let mut words = step::from_verb(text);
         match (words.next(), words.next()) {
             (Some("let"), Some(name)) => {
                 let is_number = text.contains("epoch") || text.contains("cluster_");
-                let example = if is_number { Named::Number(1) } else { Named::Node(NodeNo(0)) };
+                let example = if is_number { BoundValue::Number(1) } else { BoundValue::Node(NodeNo(0)) };
                 self.names.insert(name.to_owned(), example);
             }
             (Some("wait"), Some("for")) => self.invalid.push(span.start),
@@ -155,23 +155,23 @@ impl StepReader<'_, '_> {
     /// Text after a redis-cli prompt becomes input for the previous step's session if that could be
     /// connected to the same port. Otherwise a new redis-cli step is inserted.
     fn as_typed(&self, line: Line, steps: &mut Vec<PlannedStep>) -> Result<Line, Diagnostic> {
-        let line = step::as_typed(line)?;
+        let line = step::normalise_line(line)?;
         let Some(prompted) = step::redis_prompt(&line.text) else { return Ok(line) };
         let mut typed = line.clone();
         typed.replace(0..prompted.typed, "> ");
         let Some((host, port)) = &prompted.address else { return Ok(typed) };
-        let is_there = steps.last().is_some_and(|step| match &step.step {
+        let has_session = steps.last().is_some_and(|step| match &step.step {
             Step::Command(Command::RedisCli(cli)) => cli.can_be_at(*port),
             _ => false,
         });
-        if !is_there {
+        if !has_session {
             let mut command = line.part(prompted.prompt.clone());
-            let place = if matches!(host.as_str(), "127.0.0.1" | "localhost") {
+            let host_option = if matches!(host.as_str(), "127.0.0.1" | "localhost") {
                 String::new()
             } else {
                 format!("-h {host} ")
             };
-            command.replace(0..prompted.prompt.len(), &format!("redis-cli {place}-p {port}"));
+            command.replace(0..prompted.prompt.len(), &format!("redis-cli {host_option}-p {port}"));
             if let Entry::Step { step, .. } = step::parse(&command, self.context)? {
                 steps.push(PlannedStep::new(command.text.clone(), line.whole(), None, step));
             }
@@ -180,21 +180,21 @@ impl StepReader<'_, '_> {
     }
 
     /// Expands a `repeat` block.
-    fn repeat(&mut self, table: &RepeatTable, span: &Bytes, before: usize) -> Vec<PlannedStep> {
+    fn repeat(&mut self, table: &RepeatTable, span: &ByteSpan, before: usize) -> Vec<PlannedStep> {
         let block = self.read(&table.steps, true);
         let rounds = table.repeat.value;
         let total = (block.len() as u64).saturating_mul(rounds).saturating_add(before as u64);
         if rounds == 0 || table.steps.is_empty() {
-            let mistake =
+            let error =
                 Diagnostic::new("empty `repeat` block", span.clone(), "expected at least one step and one repetition");
             self.invalid.push(span.start);
-            self.reader.complain(mistake.hint("a valid block looks like `{ repeat = 3, steps = [\"wait 1s\"] }`"));
+            self.reader.report(error.hint("a valid block looks like `{ repeat = 3, steps = [\"wait 1s\"] }`"));
             return Vec::new();
         }
         if total > STEPS_MAX {
-            let label = format!("{}, {rounds} times", several(block.len(), "step"));
+            let label = format!("{}, {rounds} times", plural(block.len(), "step"));
             let message = format!("the script has more than {STEPS_MAX} steps");
-            self.reader.complain(Diagnostic::new(message, table.repeat.span.clone(), label));
+            self.reader.report(Diagnostic::new(message, table.repeat.span.clone(), label));
             return block;
         }
         let in_round = |round: u64| {
@@ -208,9 +208,9 @@ impl StepReader<'_, '_> {
     /// Returns an error if the line contains an unknown placeholder.
     fn braces(&self, line: &Line, repeated: bool) -> Option<Diagnostic> {
         let (names, all_names) = (&self.names, &self.all_names);
-        let braces = Braces { roster: self.context.roster, names, all_names, repeated };
-        match step::is_remark(line) {
-            true => braces.in_remark(line),
+        let braces = PlaceholderScope { roster: self.context.roster, names, all_names, repeated };
+        match step::is_comment(line) {
+            true => braces.in_comment(line),
             false => braces.in_step(line),
         }
     }
@@ -220,26 +220,26 @@ impl StepReader<'_, '_> {
     fn example(&self, braces: &str, repeated: bool) -> Option<String> {
         let named = |name: &str| self.names.get(name).copied();
         let roster = self.context.roster;
-        match template::meaning(braces, roster, named)? {
-            Meaning::Name(node) => (!roster.is_empty()).then(|| roster.name(node)),
-            Meaning::Port(node) => {
+        match template::resolve(braces, roster, named)? {
+            PlaceholderValue::Name(node) => (!roster.is_empty()).then(|| roster.name(node)),
+            PlaceholderValue::Port(node) => {
                 (!roster.is_empty()).then(|| roster.address(node).port().to_string())
             }
-            Meaning::Number(number) => Some(number.to_string()),
-            Meaning::Id(_) => Some("0".repeat(40)),
-            Meaning::SavedId(id) => Some(id.to_string()),
-            Meaning::Round => repeated.then(|| "1".to_owned()),
+            PlaceholderValue::Number(number) => Some(number.to_string()),
+            PlaceholderValue::Id(_) => Some("0".repeat(40)),
+            PlaceholderValue::SavedId(id) => Some(id.to_string()),
+            PlaceholderValue::Round => repeated.then(|| "1".to_owned()),
         }
     }
 }
 
 /// Returns the name that a `let` defines, with an example of its value.
-pub fn defined_name(step: &Step) -> Option<(String, Named)> {
+pub fn defined_name(step: &Step) -> Option<(String, BoundValue)> {
     let Step::Let(name, what) = step else { return None };
     let example = match what {
-        Nameable::Node(_) => Named::Node(NodeNo(0)),
-        Nameable::Number(..) => Named::Number(1),
-        Nameable::Id(id) => Named::Id(*id),
+        LetValue::Node(_) => BoundValue::Node(NodeNo(0)),
+        LetValue::Number(..) => BoundValue::Number(1),
+        LetValue::Id(id) => BoundValue::Id(*id),
     };
     Some((name.clone(), example))
 }
@@ -299,12 +299,12 @@ fn type_into(
     }
 }
 
-fn not_read(typed: TypedLine, step: Option<&PlannedStep>) -> Diagnostic {
+fn unexpected_input(typed: TypedLine, step: Option<&PlannedStep>) -> Diagnostic {
     let message = "no redis-cli is waiting for this input";
-    let mistake = Diagnostic::new(message, typed.span, "unexpected input line")
+    let error = Diagnostic::new(message, typed.span, "unexpected input line")
         .hint("a line that starts with `> ` must follow a redis-cli step");
     match step {
-        Some(step) => mistake.see(step.span.clone(), "this step does not read input"),
-        None => mistake,
+        Some(step) => error.see(step.span.clone(), "this step does not read input"),
+        None => error,
     }
 }

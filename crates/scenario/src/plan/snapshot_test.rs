@@ -25,7 +25,7 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
         let label = r#"expected phrases such as `["cluster info", "cluster nodes"]`"#;
         let error =
             Diagnostic::new("`only` is empty or has an empty phrase", only.span.clone(), label);
-        reader.complain(error.hint("remove `only` to keep the whole transcript"));
+        reader.report(error.hint("remove `only` to keep the whole transcript"));
     }
     let exit_code = table.exit_code.as_ref().map_or(0, |code| match code.value {
         0 => 0,
@@ -34,7 +34,7 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
         other => {
             let label = "expected 0 (success), 1 (failed assertion) or 3 (timeout)";
             let message = format!("invalid `exit-code` {other}");
-            reader.complain(Diagnostic::new(message, code.span.clone(), label));
+            reader.report(Diagnostic::new(message, code.span.clone(), label));
             0
         }
     });

@@ -31,9 +31,9 @@ pub(super) fn of(
     };
     if let (Some(given), Some(spread), Start::Settled) = (&table.start, &table.spread, start) {
         let label = "the nodes of a settled cluster are already running";
-        let mistake = Diagnostic::new("`spread` has no effect", spread.span.clone(), label);
+        let error = Diagnostic::new("`spread` has no effect", spread.span.clone(), label);
         let hint = "set `start = \"cold\"`, or remove `spread`";
-        reader.complain(mistake.see(given.span.clone(), "the start mode is set here").hint(hint));
+        reader.report(error.see(given.span.clone(), "the start mode is set here").hint(hint));
     }
     (start, spread(table.spread.as_ref(), header, reader))
 }
@@ -42,8 +42,8 @@ fn has_no_effect(key: &str, given: Option<&Located<String>>, reader: &mut ValueR
     if let Some(given) = given {
         let message = format!("`{key}` has no effect");
         let label = "only applies to a formed cluster";
-        let mistake = Diagnostic::new(message, given.span.clone(), label);
-        reader.complain(mistake.hint("set `formed = true`, or remove this line"));
+        let error = Diagnostic::new(message, given.span.clone(), label);
+        reader.report(error.hint("set `formed = true`, or remove this line"));
     }
 }
 
@@ -54,7 +54,7 @@ fn named(given: &Located<String>, reader: &mut ValueReader<'_>) -> Start {
     let span = reader.inside_quotes(&given.span);
     let message = format!("invalid start mode `{}`", given.value);
     let names = NAMED.map(|(name, _)| format!("`{name}`")).join(" or ");
-    reader.complain(Diagnostic::new(message, span, format!("expected {names}")));
+    reader.report(Diagnostic::new(message, span, format!("expected {names}")));
     Start::Settled
 }
 
@@ -63,8 +63,8 @@ fn spread(given: Option<&Located<String>>, header: &Header, reader: &mut ValueRe
     if let Some(text) = given.filter(|_| spread > header.limit) {
         let label = format!("the time limit is {}", human(header.limit));
         let span = reader.inside_quotes(&text.span);
-        let mistake = Diagnostic::new("some nodes would start after the time limit", span, label);
-        reader.complain(mistake.hint("shorten `spread` or raise `limit`"));
+        let error = Diagnostic::new("some nodes would start after the time limit", span, label);
+        reader.report(error.hint("shorten `spread` or raise `limit`"));
     }
     spread
 }

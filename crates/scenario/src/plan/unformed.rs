@@ -29,12 +29,12 @@ pub(super) fn infer(
     earlier: Vec<Diagnostic>,
 ) -> (Plan, Vec<Diagnostic>) {
     let Some(size) = cluster_size(file) else { return assemble(file, source, earlier) };
-    let (mut plan, mistakes) = assemble(file, source, earlier.clone());
+    let (mut plan, errors) = assemble(file, source, earlier.clone());
     let first_start =
         plan.steps.iter().find(|step| starts_any(step, size)).map(|step| step.span.start);
-    let is_used_before_start = mistakes.iter().any(|mistake| {
-        mistake.topic == Topic::NeverStarted
-            && first_start.is_none_or(|start| mistake.span.start < start)
+    let is_used_before_start = errors.iter().any(|error| {
+        error.topic == Topic::NeverStarted
+            && first_start.is_none_or(|start| error.span.start < start)
     });
     if is_used_before_start && plan.strict && !plan.steps.iter().any(creates_cluster) {
         let mut formed = file.clone();
@@ -42,7 +42,7 @@ pub(super) fn infer(
             cluster.value.formed = Some(Located::new(true));
         }
         let (mut plan, remaining) = assemble(&formed, plan.source.clone(), earlier);
-        if remaining.len() < mistakes.len() {
+        if remaining.len() < errors.len() {
             *file = formed;
             plan.notes.push(ASSUMED.to_owned());
             return (plan, remaining);
@@ -51,7 +51,7 @@ pub(super) fn infer(
     if !plan.steps.iter().any(joins_nodes) {
         plan.notes.push(NEVER_FORMED.to_owned());
     }
-    (plan, mistakes)
+    (plan, errors)
 }
 
 /// Returns the number of nodes in a `[cluster]` that has `masters` and no `formed`.

@@ -11,15 +11,15 @@ mod workloads;
 
 use std::collections::BTreeSet;
 
-use crate::condition::{Condition, Sight};
+use crate::condition::{Condition, PeerStatus};
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::inquiry::{Asked, Inquiry};
+use crate::inquiry::{QueryTarget, ClientQuery};
 use crate::plan::validate::faults::FaultsInForce;
 use crate::plan::validate::reach::KnownAddresses;
 use crate::plan::{Formation, NodePlan, Plan, PlannedStep};
 use crate::roster::Roster;
-use crate::source::Bytes;
-use crate::step::{Command, Manner, Nameable, Pattern, ProcessAction, RedisCli, Step, check_name};
+use crate::source::ByteSpan;
+use crate::step::{Command, CliRunMode, LetValue, Pattern, ProcessAction, RedisCli, Step, check_name};
 use crate::units::human;
 use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
@@ -40,7 +40,7 @@ pub(super) fn check(
     let workloads = if knows_workloads { plan.workloads.as_slice() } else { &[] };
     let formed = plan.formation.map_or(0, Formation::nodes);
     let status = |node: NodeNo| {
-        if u64::from(node.0) < formed { KnownStatus::Runs(None) } else { KnownStatus::NeverStarted }
+        if u64::from(node.0) < formed { KnownStatus::Running(None) } else { KnownStatus::NeverStarted }
     };
     let mut check = ScriptCheck {
         roster,
@@ -54,12 +54,12 @@ pub(super) fn check(
         is_untouched: knows_workloads && workloads.iter().all(|workload| !workload.started),
         places: KnownAddresses::new(roster),
         workloads: workloads::Workloads::new(workloads),
-        somebody_listens: false,
+        has_subscriber: false,
         background: None,
-        broken: FaultsInForce::default(),
-        mistakes: Vec::new(),
+        active_faults: FaultsInForce::default(),
+        errors: Vec::new(),
     };
-    check.workloads_begin();
+    check.check_initial_workloads();
     for (number, step) in steps.iter().enumerate() {
         if gaps.contains(&number) {
             check.forget();
@@ -75,17 +75,17 @@ pub(super) fn check(
         if is_after_gap {
             check.background = None;
         }
-        check.is_untouched &= prompts::only_looks(step);
+        check.is_untouched &= prompts::is_read_only(step);
     }
     if gaps.is_empty() {
-        check.workloads_have_begun();
-        check.nothing_is_left_behind();
+        check.check_unused_workloads();
+        check.check_background_is_awaited();
     }
-    let ScriptCheck { mut mistakes, places, .. } = check;
+    let ScriptCheck { errors: mut mistakes, places, .. } = check;
     mistakes.extend(places.into_mistakes());
     // An error inside a `repeat` block recurs in every iteration, so report it only once.
-    let mut said = BTreeSet::new();
-    mistakes.retain(|mistake| said.insert((mistake.span.start, mistake.message.clone())));
+    let mut seen = BTreeSet::new();
+    mistakes.retain(|error| seen.insert((error.span.start, error.message.clone())));
     mistakes
 }
 
@@ -119,13 +119,13 @@ fn latest_end(step: &Step, begin: Time) -> Time {
 enum KnownStatus {
     NeverStarted,
     /// Running since the step at this span, or since the start of the run if `None`.
-    Runs(Option<Bytes>),
+    Running(Option<ByteSpan>),
     /// Paused with SIGSTOP by the step at this span.
-    Paused(Bytes),
+    Paused(ByteSpan),
     /// Terminated by the step at this span.
-    Ended(Bytes),
+    Ended(ByteSpan),
     /// The status depends on the course of the run.
-    Unclear,
+    Unknown,
 }
 
 struct ScriptCheck<'a> {
@@ -143,26 +143,26 @@ struct ScriptCheck<'a> {
     is_untouched: bool,
     places: KnownAddresses,
     workloads: workloads::Workloads<'a>,
-    somebody_listens: bool,
+    has_subscriber: bool,
     /// The background redis-cli step that has not been waited for yet.
-    background: Option<Bytes>,
-    broken: FaultsInForce,
-    mistakes: Vec<Diagnostic>,
+    background: Option<ByteSpan>,
+    active_faults: FaultsInForce,
+    errors: Vec<Diagnostic>,
 }
 
 impl ScriptCheck<'_> {
-    fn complain(
+    fn report(
         &mut self,
         message: impl Into<String>,
         step: &PlannedStep,
         label: impl Into<String>,
     ) {
-        self.mistakes.push(Diagnostic::new(message, step.span.clone(), label));
+        self.errors.push(Diagnostic::new(message, step.span.clone(), label));
     }
 
     /// Discards all state that an invalid line might have changed.
     fn forget(&mut self) {
-        self.status.fill(KnownStatus::Unclear);
+        self.status.fill(KnownStatus::Unknown);
         self.is_untouched = false;
         self.background = None;
         self.places.forget();
@@ -174,7 +174,7 @@ impl ScriptCheck<'_> {
         if let Some(at) = step.at {
             if at < self.earliest && was_in_time {
                 let late = human(Span(self.earliest.0));
-                self.complain(
+                self.report(
                     "this step is scheduled in the past",
                     step,
                     format!("the script cannot reach it before +{late}"),
@@ -189,7 +189,7 @@ impl ScriptCheck<'_> {
         if let Step::Pattern(Pattern::Random(partitions)) = &step.step {
             if partitions.until <= self.earliest && was_in_time {
                 let label = format!("the script cannot reach this step before +{}", human(Span(self.earliest.0)));
-                self.complain("the random partitions end before they start", step, label);
+                self.report("the random partitions end before they start", step, label);
             }
             if step.after.is_none() {
                 self.earliest = self.earliest.max(partitions.until);
@@ -201,12 +201,12 @@ impl ScriptCheck<'_> {
                 human(Span(self.earliest.0)),
                 human(self.limit)
             );
-            let mistake = Diagnostic::new(
+            let error = Diagnostic::new(
                 "this step would run after the time limit",
                 step.span.clone(),
                 label,
             );
-            self.mistakes.push(mistake.hint(RAISE_LIMIT));
+            self.errors.push(error.hint(RAISE_LIMIT));
         } else if was_in_time && step.after.is_none() && latest > end {
             self.may_last_too_long(step, latest);
         }
@@ -216,8 +216,8 @@ impl ScriptCheck<'_> {
         let (latest, limit) = (human(Span(latest.0)), human(self.limit));
         let label = format!("may run until +{latest}, but the limit is {limit}");
         let message = "this step could run past the time limit";
-        let mistake = Diagnostic::new(message, step.span.clone(), label);
-        self.mistakes.push(mistake.hint(RAISE_LIMIT));
+        let error = Diagnostic::new(message, step.span.clone(), label);
+        self.errors.push(error.hint(RAISE_LIMIT));
     }
 
     fn step(&mut self, step: &PlannedStep) {
@@ -232,7 +232,7 @@ impl ScriptCheck<'_> {
             self.now(step);
         }
         if may_fail || step.lasts.is_some() {
-            self.unclear(step);
+            self.mark_unknown(step);
         }
     }
 
@@ -241,7 +241,7 @@ impl ScriptCheck<'_> {
         if self.earliest + after > Time::ZERO + self.limit {
             let (at, limit) = (human(Span((self.earliest + after).0)), human(self.limit));
             let label = format!("starts at +{at} or later, but the limit is {limit}");
-            self.complain("this step would run after the time limit", step, label);
+            self.report("this step would run after the time limit", step, label);
         } else if latest_end(&step.step, Time::ZERO) > Time::ZERO + self.limit {
             self.may_last_too_long(step, latest_end(&step.step, self.earliest + after));
         }
@@ -249,21 +249,21 @@ impl ScriptCheck<'_> {
             Step::StartWorkload(name) => self.start_workload(name, step),
             Step::Command(Command::RedisCli(cli)) => self.redis_cli(cli, step),
             Step::Pattern(_) => self.now(step),
-            _ => self.unclear(step),
+            _ => self.mark_unknown(step),
         }
     }
 
     /// Marks the state that a step affects as unknown, because the step applies or is undone at an
     /// unknown point.
-    fn unclear(&mut self, step: &PlannedStep) {
+    fn mark_unknown(&mut self, step: &PlannedStep) {
         match &step.step {
             Step::Process(_, nodes) if !step.has_names => {
-                nodes.iter().for_each(|node| self.status[node.index()] = KnownStatus::Unclear);
+                nodes.iter().for_each(|node| self.status[node.index()] = KnownStatus::Unknown);
             }
             Step::RestartAt(node, _) if !step.has_names => {
-                self.status[node.index()] = KnownStatus::Unclear;
+                self.status[node.index()] = KnownStatus::Unknown;
             }
-            Step::Process(..) | Step::RestartAt(..) => self.status.fill(KnownStatus::Unclear),
+            Step::Process(..) | Step::RestartAt(..) => self.status.fill(KnownStatus::Unknown),
             Step::Disturb(_) => self.anything_may_be_broken(),
             _ => {}
         }
@@ -275,7 +275,7 @@ impl ScriptCheck<'_> {
             Step::Process(..) | Step::RestartAt(..) | Step::Command(Command::Server(_))
                 if step.has_names =>
             {
-                self.status.fill(KnownStatus::Unclear);
+                self.status.fill(KnownStatus::Unknown);
             }
             Step::Expect(_) | Step::WaitUntil(..) | Step::Log(_) if step.has_names => {}
             Step::Send(inquiry)
@@ -284,7 +284,7 @@ impl ScriptCheck<'_> {
             | Step::WaitReply(inquiry, _)
                 if step.has_names =>
             {
-                self.mind(inquiry.command_at(0));
+                self.track_fatal_command(inquiry.command_at(0));
             }
             Step::Process(action, nodes) => {
                 for &node in nodes {
@@ -302,11 +302,11 @@ impl ScriptCheck<'_> {
             }
             Step::Listen(inquiry) => {
                 self.inquiry(inquiry, step);
-                self.somebody_listens = true;
+                self.has_subscriber = true;
             }
             Step::ExpectHeard(_) | Step::WaitHeard(..) => {
-                if !self.somebody_listens {
-                    self.complain(
+                if !self.has_subscriber {
+                    self.report(
                         "no client is subscribed",
                         step,
                         "expected a `listen` step before this one",
@@ -315,32 +315,32 @@ impl ScriptCheck<'_> {
             }
             Step::StartWorkload(name) => self.start_workload(name, step),
             Step::StopWorkload(name) => self.stop_workload(name, step),
-            Step::ExpectWorkload(name, asked) => self.expect_workload(name, *asked, step),
+            Step::ExpectWorkload(name, assertion) => self.expect_workload(name, *assertion, step),
             Step::Pattern(Pattern::Random(_)) => {
                 if self.roster.len() < 2 {
                     let label = "there is only one node";
-                    self.complain("random partitions need at least two nodes", step, label);
+                    self.report("random partitions need at least two nodes", step, label);
                 }
             }
             // `log all` skips nodes that were never started, so one started node is enough.
             Step::Log(nodes) if nodes.len() == self.roster.len() => {
-                self.somebody_must_have_run(step);
+                self.require_any_started(step);
             }
             Step::Log(nodes) => {
                 for &node in nodes {
-                    self.must_have_run(node, step);
+                    self.require_started(node, step);
                 }
             }
             Step::WaitForTool(_) => {
                 if self.background.take().is_none() {
                     let message = "no redis-cli is running in the background";
                     let label = "there is nothing to wait for";
-                    let mistake = Diagnostic::new(message, step.span.clone(), label);
-                    self.mistakes.push(mistake.hint("start one with `in background: redis-cli …`"));
+                    let error = Diagnostic::new(message, step.span.clone(), label);
+                    self.errors.push(error.hint("start one with `in background: redis-cli …`"));
                 }
             }
             Step::Disturb(faults) => self.faults(faults, step),
-            Step::Let(_, Nameable::Number(node, _)) => {
+            Step::Let(_, LetValue::Number(node, _)) => {
                 self.must_be_member(*node, "expected a cluster node", step);
             }
             Step::Command(_)
@@ -354,11 +354,11 @@ impl ScriptCheck<'_> {
         }
     }
 
-    fn nothing_is_left_behind(&mut self) {
+    fn check_background_is_awaited(&mut self) {
         if let Some(span) = self.background.take() {
             let message = "the script never waits for this background redis-cli";
-            let mistake = Diagnostic::new(message, span, "may still be running when the script ends");
-            self.mistakes.push(mistake.hint("add a `wait for redis-cli` step"));
+            let error = Diagnostic::new(message, span, "may still be running when the script ends");
+            self.errors.push(error.hint("add a `wait for redis-cli` step"));
         }
     }
 
@@ -367,19 +367,19 @@ impl ScriptCheck<'_> {
         if let Some((problem, because)) = impossible(action, &self.status[node.index()]) {
             let (message, label) =
                 (format!("node {} {problem}", self.roster.name(node)), "this step would fail");
-            let mut mistake = match self.status[node.index()] {
+            let mut error = match self.status[node.index()] {
                 KnownStatus::NeverStarted => self.never_started(node, step, label),
                 _ => Diagnostic::new(message, here.clone(), label),
             };
-            mistake.context.extend(because.map(|span| (span, "because of this step".to_owned())));
-            self.mistakes.push(mistake);
+            error.context.extend(because.map(|span| (span, "because of this step".to_owned())));
+            self.errors.push(error);
         }
         let is_paused = matches!(self.status[node.index()], KnownStatus::Paused(_));
         self.status[node.index()] = match action {
             // A paused process only handles SIGTERM once it is resumed.
-            ProcessAction::Stop if is_paused => KnownStatus::Unclear,
-            ProcessAction::Start | ProcessAction::Restart => KnownStatus::Runs(Some(here)),
-            ProcessAction::Resume => KnownStatus::Runs(Some(here)),
+            ProcessAction::Stop if is_paused => KnownStatus::Unknown,
+            ProcessAction::Start | ProcessAction::Restart => KnownStatus::Running(Some(here)),
+            ProcessAction::Resume => KnownStatus::Running(Some(here)),
             ProcessAction::Pause => KnownStatus::Paused(here),
             ProcessAction::Stop
             | ProcessAction::Kill
@@ -391,42 +391,42 @@ impl ScriptCheck<'_> {
 
     fn redis_cli(&mut self, cli: &RedisCli, step: &PlannedStep) {
         match cli.manner {
-            Manner::Direct(Some(node)) if !step.has_names => self.must_have_run(node, step),
-            Manner::Direct(_) => self.somebody_must_have_run(step),
+            CliRunMode::Direct(Some(node)) if !step.has_names => self.require_started(node, step),
+            CliRunMode::Direct(_) => self.require_any_started(step),
             _ => {}
         }
-        let asks = self.certainly_asks(cli);
-        self.mistakes.extend(prompts::check(cli, step, asks).err());
+        let will_prompt = self.always_prompts(cli);
+        self.errors.extend(prompts::check(cli, step, will_prompt).err());
         for line in cli.typed.iter().filter(|_| cli.is_session()) {
             let words = split_args(line.text.as_bytes()).unwrap_or_default();
             let is_number = |word: &Vec<u8>| word.iter().all(u8::is_ascii_digit);
             let command = words.iter().find(|word| !is_number(word));
             let name = command.map(|word| String::from_utf8_lossy(word));
             let checked = name.map_or(Ok(()), |name| check_name(&name, line.span.clone()));
-            self.mistakes.extend(checked.err());
+            self.errors.extend(checked.err());
         }
-        if cli.manner == Manner::Background
+        if cli.manner == CliRunMode::Background
             && let Some(other) = self.background.replace(step.span.clone())
         {
             let message = "a redis-cli is already running in the background";
-            let mistake = Diagnostic::new(message, step.span.clone(), "second one started here");
-            let mistake = mistake.see(other, "first one started here");
-            self.mistakes.push(mistake.hint("add `wait for redis-cli` before starting another"));
+            let error = Diagnostic::new(message, step.span.clone(), "second one started here");
+            let error = error.see(other, "first one started here");
+            self.errors.push(error.hint("add `wait for redis-cli` before starting another"));
         }
         let typed = cli.typed.iter().map(|line| &line.text);
-        self.mind(cli.words.iter().chain(typed));
+        self.track_fatal_command(cli.words.iter().chain(typed));
     }
 
     /// Marks running nodes as unknown if the command could terminate a server.
-    fn mind(&mut self, mut words: impl Iterator<Item = impl AsRef<str>>) {
+    fn track_fatal_command(&mut self, mut words: impl Iterator<Item = impl AsRef<str>>) {
         let fatal = |text: &dyn AsRef<str>| {
             let text = text.as_ref().to_ascii_lowercase();
             text.contains("shutdown") || text.contains("debug")
         };
         if words.any(|text| fatal(&text)) {
             for status in &mut self.status {
-                if matches!(status, KnownStatus::Runs(_)) {
-                    *status = KnownStatus::Unclear;
+                if matches!(status, KnownStatus::Running(_)) {
+                    *status = KnownStatus::Unknown;
                 }
             }
         }
@@ -442,62 +442,62 @@ impl ScriptCheck<'_> {
             | Condition::EpochsDiffer
             | Condition::Every(_)
             | Condition::RangeOwner(.., None)
-            | Condition::SlotOwner(_, None) => self.somebody_must_have_run(step),
+            | Condition::SlotOwner(_, None) => self.require_any_started(step),
             Condition::All(parts) => parts.iter().for_each(|part| self.condition(part, step)),
             Condition::SlotOwner(_, Some(owner)) | Condition::RangeOwner(.., Some(owner)) => {
                 self.must_be_member(*owner, "a standalone server cannot own slots", step);
-                self.somebody_must_have_run(step);
+                self.require_any_started(step);
             }
             Condition::Running(_, false) | Condition::Output(_) => {}
-            Condition::Sees(node, other, sight) => {
+            Condition::Sees(node, other, status) => {
                 self.must_be_member(*node, "expected a cluster node", step);
-                if *sight != Sight::Unknown {
+                if *status != PeerStatus::Unknown {
                     self.must_be_member(*other, "a standalone server never appears in CLUSTER NODES", step);
                 }
-                self.must_have_run(*node, step);
+                self.require_started(*node, step);
             }
             Condition::State(node, _) | Condition::Knows(node, _) | Condition::Field(node, ..) => {
                 self.must_be_member(*node, "expected a cluster node", step);
-                self.must_have_run(*node, step);
+                self.require_started(*node, step);
             }
             Condition::Running(node, true) | Condition::Key(node, ..) => {
-                self.must_have_run(*node, step);
+                self.require_started(*node, step);
             }
         }
     }
 
     /// Checks that the command's target nodes have been started, and tracks whether the command
     /// could terminate them.
-    fn inquiry(&mut self, inquiry: &Inquiry, step: &PlannedStep) {
+    fn inquiry(&mut self, inquiry: &ClientQuery, step: &PlannedStep) {
         match &inquiry.asked {
-            Asked::Running => self.somebody_must_have_run(step),
-            Asked::Cluster(node) => self.must_have_run(*node, step),
-            Asked::Nodes(nodes) => nodes.iter().for_each(|&node| self.must_have_run(node, step)),
+            QueryTarget::Running => self.require_any_started(step),
+            QueryTarget::Cluster(node) => self.require_started(*node, step),
+            QueryTarget::Nodes(nodes) => nodes.iter().for_each(|&node| self.require_started(node, step)),
         }
-        self.mind(inquiry.command_at(0));
+        self.track_fatal_command(inquiry.command_at(0));
     }
 
     fn must_be_member(&mut self, node: NodeNo, label: &str, step: &PlannedStep) {
         if !self.roster.is_member(node) {
             let message = format!("{} is not in cluster mode", self.roster.name(node));
-            self.complain(message, step, label);
+            self.report(message, step, label);
         }
     }
 
-    fn somebody_must_have_run(&mut self, step: &PlannedStep) {
+    fn require_any_started(&mut self, step: &PlannedStep) {
         if self.status.iter().all(|status| *status == KnownStatus::NeverStarted) {
             let message = "no node has been started yet";
-            let mistake = Diagnostic::new(message, step.span.clone(), "this step needs a running node")
+            let error = Diagnostic::new(message, step.span.clone(), "this step needs a running node")
                 .about(Topic::NeverStarted);
-            self.mistakes.push(mistake.hint(
+            self.errors.push(error.hint(
                 "add `start all` before this step, or set `formed = true` in `[cluster]`",
             ));
         }
     }
 
-    fn must_have_run(&mut self, node: NodeNo, step: &PlannedStep) {
+    fn require_started(&mut self, node: NodeNo, step: &PlannedStep) {
         if self.status[node.index()] == KnownStatus::NeverStarted {
-            self.mistakes.push(self.never_started(node, step, "this step needs the node to be running"));
+            self.errors.push(self.never_started(node, step, "this step needs the node to be running"));
         }
     }
 
@@ -519,11 +519,11 @@ impl ScriptCheck<'_> {
 fn impossible(
     action: ProcessAction,
     status: &KnownStatus,
-) -> Option<(&'static str, Option<Bytes>)> {
+) -> Option<(&'static str, Option<ByteSpan>)> {
     match (action, status) {
         // Restarting and rebooting are valid in any state.
-        (ProcessAction::Restart | ProcessAction::Reboot, _) | (_, KnownStatus::Unclear) => None,
-        (ProcessAction::Start, KnownStatus::Runs(since)) => {
+        (ProcessAction::Restart | ProcessAction::Reboot, _) | (_, KnownStatus::Unknown) => None,
+        (ProcessAction::Start, KnownStatus::Running(since)) => {
             Some(("is already running", since.clone()))
         }
         (ProcessAction::Start, KnownStatus::Paused(since)) => {
@@ -535,7 +535,7 @@ fn impossible(
         (ProcessAction::Pause, KnownStatus::Paused(by)) => {
             Some(("is already paused", Some(by.clone())))
         }
-        (ProcessAction::Resume, KnownStatus::Runs(since)) => Some(("is not paused", since.clone())),
+        (ProcessAction::Resume, KnownStatus::Running(since)) => Some(("is not paused", since.clone())),
         _ => None,
     }
 }

@@ -3,7 +3,7 @@
 use crate::diagnostic::Diagnostic;
 use crate::located::Located;
 use crate::plan::ValueReader;
-use crate::source::{Bytes, Source};
+use crate::source::{ByteSpan, Source};
 use crate::suggest;
 use sim_store::rules::{ResolvedVersion, Rule, UnknownVersion, Version};
 
@@ -11,69 +11,69 @@ use sim_store::rules::{ResolvedVersion, Rule, UnknownVersion, Version};
 pub fn named(
     name: &Located<String>,
     source: &Source,
-    mistakes: &mut Vec<Diagnostic>,
+    errors: &mut Vec<Diagnostic>,
 ) -> Option<&'static str> {
-    resolve(name, source, mistakes).map(|resolved| resolved.name)
+    resolve(name, source, errors).map(|resolved| resolved.name)
 }
 
 fn resolve(
     name: &Located<String>,
     source: &Source,
-    mistakes: &mut Vec<Diagnostic>,
+    errors: &mut Vec<Diagnostic>,
 ) -> Option<ResolvedVersion> {
     let resolved = Version::resolve(&name.value);
-    resolved.map_err(|error| mistakes.push(unknown(&error, source.inside_quotes(&name.span)))).ok()
+    resolved.map_err(|error| errors.push(unknown(&error, source.inside_quotes(&name.span)))).ok()
 }
 
 /// Reports an unknown version at a location.
-pub(crate) fn unknown(error: &UnknownVersion, span: Bytes) -> Diagnostic {
+pub(crate) fn unknown(error: &UnknownVersion, span: ByteSpan) -> Diagnostic {
     let label = "expected a Redis or Valkey version";
     Diagnostic::new(error.to_string(), span, label).hint(error.hint())
 }
 
-/// Resolves a version name, defaulting to `usual`, and applies rule overrides such as
+/// Resolves a version name, defaulting to `default`, and applies rule overrides such as
 /// `+votes-are-not-spaced` or `-delays-are-short`.
 pub(super) fn read(
-    usual: Version,
+    default: Version,
     name: Option<&Located<String>>,
     rules: Option<&Located<Vec<Located<String>>>>,
     reader: &mut ValueReader<'_>,
 ) -> Version {
-    let resolved = name.and_then(|name| resolve(name, reader.source, &mut reader.mistakes));
-    let mut version = resolved.as_ref().map_or(usual, |resolved| resolved.version);
+    let resolved = name.and_then(|name| resolve(name, reader.source, &mut reader.errors));
+    let mut version = resolved.as_ref().map_or(default, |resolved| resolved.version);
     reader.note(resolved.and_then(|resolved| resolved.note));
     let mut seen: Vec<(Rule, &Located<String>)> = Vec::new();
-    for said in rules.iter().flat_map(|rules| &rules.value) {
-        let place = reader.inside_quotes(&said.span);
-        let signed = ['+', '-'].into_iter().find_map(|sign| said.value.strip_prefix(sign));
+    for entry in rules.iter().flat_map(|rules| &rules.value) {
+        let span = reader.inside_quotes(&entry.span);
+        let signed = ['+', '-'].into_iter().find_map(|sign| entry.value.strip_prefix(sign));
         let Some(name) = signed else {
-            let message = format!("missing `+` or `-` before `{}`", said.value);
-            let mistake = Diagnostic::new(message, place, "expected `+RULE` or `-RULE`");
-            reader.complain(mistake.hint("`+` enables a version rule, and `-` disables it"));
+            let message = format!("missing `+` or `-` before `{}`", entry.value);
+            let error = Diagnostic::new(message, span, "expected `+RULE` or `-RULE`");
+            reader.report(error.hint("`+` enables a version rule, and `-` disables it"));
             continue;
         };
         let Some(rule) = Rule::named(name) else {
             let message = format!("unknown version rule `{name}`");
-            let mistake = Diagnostic::new(message, place, "not listed by `sim versions`");
+            let error = Diagnostic::new(message, span, "not listed by `sim versions`");
             let names = Rule::ALL.iter().map(|rule| rule.name());
-            reader.complain(mistake.maybe_hint(suggest::hint(name, names)));
+            reader.report(error.maybe_hint(suggest::hint(name, names)));
             continue;
         };
         if let Some((_, first)) = seen.iter().find(|(other, _)| *other == rule) {
             let message = format!("duplicate version rule `{name}`");
-            let mistake = Diagnostic::new(message, said.span.clone(), "listed again here");
-            reader.complain(mistake.see(first.span.clone(), "first listed here"));
+            let error = Diagnostic::new(message, entry.span.clone(), "listed again here");
+            reader.report(error.see(first.span.clone(), "first listed here"));
             continue;
         }
-        seen.push((rule, said));
-        let adds = said.value.starts_with('+');
+        seen.push((rule, entry));
+        let adds = entry.value.starts_with('+');
         if version.has(rule) == adds {
-            let message = format!("`{}` has no effect", said.value);
+            let message = format!("`{}` has no effect", entry.value);
             let label = match adds {
                 true => format!("{} already has this rule", version.title()),
                 false => format!("{} does not have this rule", version.title()),
             };
-            reader.complain(Diagnostic::new(message, place, label));
+            reader.report(Diagnostic::new(message, span, label));
             continue;
         }
         version = if adds { version.with(rule) } else { version.without(rule) };
@@ -81,8 +81,8 @@ pub(super) fn read(
     if let (Some((one, other)), Some(rules)) = (version.contradiction(), rules) {
         let message = format!("`{}` and `{}` are mutually exclusive", one.name(), other.name());
         let label = format!("{} would have both rules", version.product());
-        let mistake = Diagnostic::new(message, rules.span.clone(), label);
-        reader.complain(mistake.hint("disable one of them with `-`"));
+        let error = Diagnostic::new(message, rules.span.clone(), label);
+        reader.report(error.hint("disable one of them with `-`"));
     }
     version
 }

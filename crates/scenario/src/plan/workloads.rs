@@ -7,7 +7,7 @@ use crate::file::{ScenarioFile, WorkloadTable};
 use crate::located::Located;
 use crate::plan::{ValueReader, WorkloadPlan};
 use crate::roster::Roster;
-use crate::source::Bytes;
+use crate::source::ByteSpan;
 use crate::units;
 use crate::words::{Word, node};
 use sim_engine::network::Site;
@@ -35,28 +35,28 @@ pub(super) fn read(
         let settings = settings(table, roster, reader);
         let started = table.started.as_ref().is_some_and(|started| started.value);
         let span = reader.inside_quotes(&table.name.span);
-        once(&mut names, &settings.name, &span, "duplicate workload name", reader);
+        check_unique(&mut names, &settings.name, &span, "duplicate workload name", reader);
         let prefix = table.prefix.as_ref().unwrap_or(&table.name);
         let place = reader.inside_quotes(&prefix.span);
         if !workloads.iter().any(|other: &WorkloadPlan| other.settings.name == settings.name) {
             let message = "two workloads write to the same keys";
-            once(&mut prefixes, &settings.prefix, &place, message, reader);
+            check_unique(&mut prefixes, &settings.prefix, &place, message, reader);
         }
         workloads.push(WorkloadPlan { settings, started, span });
     }
     workloads
 }
 
-fn once(
-    known: &mut BTreeMap<String, Bytes>,
+fn check_unique(
+    known: &mut BTreeMap<String, ByteSpan>,
     text: &str,
-    span: &Bytes,
+    span: &ByteSpan,
     message: &str,
     reader: &mut ValueReader<'_>,
 ) {
     if let Some(before) = known.insert(text.to_owned(), span.clone()) {
-        let mistake = Diagnostic::new(message, span.clone(), "used again here");
-        reader.complain(mistake.see(before, "first used here"));
+        let error = Diagnostic::new(message, span.clone(), "used again here");
+        reader.report(error.see(before, "first used here"));
     }
 }
 
@@ -68,7 +68,7 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
         let span =
             table.keys.as_ref().or(table.clients.as_ref()).map_or(0..0, |at| at.span.clone());
         let label = format!("{clients} clients with {keys} keys each");
-        reader.complain(Diagnostic::new(format!("too many keys: the maximum is {KEYS_MAX}"), span, label));
+        reader.report(Diagnostic::new(format!("too many keys: the maximum is {KEYS_MAX}"), span, label));
     }
     let mut settings = Settings {
         clients,
@@ -94,9 +94,9 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
         && settings.reads_per_mille > 0
     {
         let message = "`reads` cannot be used with `checks = true`";
-        let mistake = Diagnostic::new(message, reads.span.clone(), "remove this key");
-        let mistake = mistake.see(checks.span.clone(), "this already reads each key before writing it");
-        reader.complain(mistake);
+        let error = Diagnostic::new(message, reads.span.clone(), "remove this key");
+        let error = error.see(checks.span.clone(), "this already reads each key before writing it");
+        reader.report(error);
     }
     let back_off = table.back_off.as_ref();
     settings.back_off = reader.unit("a duration", back_off, settings.back_off, units::duration);
@@ -105,15 +105,15 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
     if settings.timeout == Span::ZERO {
         let span = timeout.map_or(0..0, |at| reader.inside_quotes(&at.span));
         let message = "`timeout` must not be zero";
-        reader.complain(Diagnostic::new(message, span, "expected more than `0s`"));
+        reader.report(Diagnostic::new(message, span, "expected more than `0s`"));
     }
     if let Some(pipeline) = &table.pipeline
         && pipeline.value > keys.min(PIPELINE_MAX)
     {
         let message = "`pipeline` is too large";
         let label = format!("expected at most {}", keys.min(PIPELINE_MAX));
-        let mistake = Diagnostic::new(message, pipeline.span.clone(), label);
-        reader.complain(mistake.hint("each key can have only one command in flight; raise `keys` or lower `pipeline`"));
+        let error = Diagnostic::new(message, pipeline.span.clone(), label);
+        reader.report(error.hint("each key can have only one command in flight; raise `keys` or lower `pipeline`"));
     }
     settings
 }
@@ -126,7 +126,7 @@ fn command(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Write {
             let message = format!("unsupported workload command `{}`", given.value);
             let names = Write::NAMED.map(|(name, _)| format!("`{name}`")).join(" or ");
             let span = reader.inside_quotes(&given.span);
-            reader.complain(Diagnostic::new(message, span, format!("expected {names}")));
+            reader.report(Diagnostic::new(message, span, format!("expected {names}")));
             Write::default()
         }
     }
@@ -138,7 +138,7 @@ fn library(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Library {
     let Some((_, library)) = Library::NAMED.iter().find(|(name, _)| *name == given.value) else {
         let message = format!("unknown client library `{}`", given.value);
         let names = Library::NAMED.map(|(name, _)| format!("`{name}`")).join(", ");
-        reader.complain(Diagnostic::new(message, span, format!("expected {names}")));
+        reader.report(Diagnostic::new(message, span, format!("expected {names}")));
         return Library::Usual;
     };
     let numbers =
@@ -146,8 +146,8 @@ fn library(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Library {
     let back_off = table.back_off.as_ref().map(|at| &at.span);
     if let Some(other) = numbers.into_iter().chain([back_off]).flatten().next() {
         let message = format!("`{}` has its own retry policy", given.value);
-        let mistake = Diagnostic::new(message, other.clone(), "cannot be used with `library`");
-        reader.complain(mistake.see(span, "the library is set here"));
+        let error = Diagnostic::new(message, other.clone(), "cannot be used with `library`");
+        reader.report(error.see(span, "the library is set here"));
     }
     *library
 }
@@ -158,7 +158,7 @@ fn name(name: &Located<String>, reader: &mut ValueReader<'_>) -> String {
     if name.value.is_empty() || !name.value.chars().all(is_name) {
         let message = format!("invalid workload name `{}`", name.value);
         let label = "expected letters, digits, `-` and `_`";
-        reader.complain(Diagnostic::new(message, reader.inside_quotes(&name.span), label));
+        reader.report(Diagnostic::new(message, reader.inside_quotes(&name.span), label));
     }
     name.value.clone()
 }
@@ -172,7 +172,7 @@ fn at_least_one(
     let Some(given) = given else { return default };
     if given.value == 0 {
         let message = format!("`{what}` must not be zero");
-        reader.complain(Diagnostic::new(message, given.span.clone(), "expected at least 1"));
+        reader.report(Diagnostic::new(message, given.span.clone(), "expected at least 1"));
     }
     given.value.max(1)
 }
@@ -184,8 +184,8 @@ fn pace(table: &WorkloadTable, default: Pace, reader: &mut ValueReader<'_>) -> P
         (None, Some(_)) => Pace::Unbounded,
         (Some(rate), Some(unbounded)) => {
             let message = "`rate` cannot be used with `unbounded = true`";
-            let mistake = Diagnostic::new(message, unbounded.span.clone(), "remove one of the two keys");
-            reader.complain(mistake.see(rate.span.clone(), "`rate` is set here"));
+            let error = Diagnostic::new(message, unbounded.span.clone(), "remove one of the two keys");
+            reader.report(error.see(rate.span.clone(), "`rate` is set here"));
             default
         }
         (Some(rate), None) if (1..=RATE_MAX).contains(&rate.value) => {
@@ -194,8 +194,8 @@ fn pace(table: &WorkloadTable, default: Pace, reader: &mut ValueReader<'_>) -> P
         (Some(rate), None) => {
             let message = "`rate` is out of range";
             let label = format!("must be between 1 and {RATE_MAX} commands per second");
-            let mistake = Diagnostic::new(message, rate.span.clone(), label);
-            reader.complain(mistake.hint("use `unbounded = true` to send commands as fast as the replies arrive"));
+            let error = Diagnostic::new(message, rate.span.clone(), label);
+            reader.report(error.hint("use `unbounded = true` to send commands as fast as the replies arrive"));
             default
         }
     }
@@ -207,8 +207,8 @@ fn site(beside: Option<&Located<String>>, roster: &Roster, reader: &mut ValueRea
     let word = Word { text: beside.value.clone(), span, at: 0, quoted: false, meant: Vec::new() };
     match node(&word, roster) {
         Ok(node) => Site::Beside(node),
-        Err(mistake) => {
-            reader.complain(mistake);
+        Err(error) => {
+            reader.report(error);
             Site::Clients
         }
     }
@@ -220,20 +220,20 @@ fn quorum(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Option<Quorum>
     let Some(wait) = &table.wait else {
         if let Some(limit) = limit {
             let message = "`wait-limit` requires `wait`";
-            let mistake = Diagnostic::new(message, limit.span.clone(), "has no effect without `wait`");
-            reader.complain(mistake.hint("add `wait = 1` to wait for one replica"));
+            let error = Diagnostic::new(message, limit.span.clone(), "has no effect without `wait`");
+            reader.report(error.hint("add `wait = 1` to wait for one replica"));
         }
         return None;
     };
     if wait.value == 0 {
         let message = "`wait` needs at least one replica";
-        reader.complain(Diagnostic::new(message, wait.span.clone(), "expected at least 1"));
+        reader.report(Diagnostic::new(message, wait.span.clone(), "expected at least 1"));
     }
     // WAIT takes its timeout in milliseconds, and 0 would block forever.
     if span.as_millis() == 0 {
         let at = limit.map_or(0..0, |at| reader.inside_quotes(&at.span));
         let message = "`wait-limit` is too short";
-        reader.complain(Diagnostic::new(message, at, "expected at least `1ms`"));
+        reader.report(Diagnostic::new(message, at, "expected at least `1ms`"));
     }
     Some(Quorum { replicas: wait.value, limit: span })
 }

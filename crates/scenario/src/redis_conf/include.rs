@@ -13,32 +13,32 @@ pub(super) fn is_pattern(name: &str) -> bool {
 /// Returns the files that match `pattern`, sorted by name. The result may be empty.
 pub(super) fn matching(pattern: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String> {
     let mut parts = pattern.split('/').peekable();
-    let mut folders = vec![String::new()];
+    let mut directories = vec![String::new()];
     while let Some(part) = parts.next_if(|part| !is_pattern(part)) {
-        folders[0].push_str(part);
-        folders[0].push('/');
+        directories[0].push_str(part);
+        directories[0].push('/');
     }
     while let Some(part) = parts.next() {
         let mut found = Vec::new();
-        for folder in &folders {
-            for entry in entries(folder, files)? {
-                let (name, is_folder) = match entry.strip_suffix('/') {
+        for directory in &directories {
+            for entry in entries(directory, files)? {
+                let (name, is_directory) = match entry.strip_suffix('/') {
                     Some(name) => (name, true),
                     None => (entry.as_str(), false),
                 };
-                if fits(part, name) && is_folder == parts.peek().is_some() {
-                    found.push(format!("{folder}{entry}"));
+                if fits(part, name) && is_directory == parts.peek().is_some() {
+                    found.push(format!("{directory}{entry}"));
                 }
             }
         }
-        folders = found;
+        directories = found;
     }
-    Ok(folders)
+    Ok(directories)
 }
 
 /// Returns the entries of a directory, sorted by name.
-fn entries(folder: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String> {
-    let listed = files(if folder.is_empty() { "./" } else { folder })?;
+fn entries(directory: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String> {
+    let listed = files(if directory.is_empty() { "./" } else { directory })?;
     let mut names: Vec<String> =
         String::from_utf8_lossy(&listed).lines().map(str::to_owned).collect();
     names.sort_unstable();
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn files_that_fit_a_pattern_are_found_by_name() {
+    fn globs_match_in_name_order() {
         assert_eq!(found("conf.d/*.conf"), ["conf.d/10-a.conf", "conf.d/20-b.conf"]);
         assert_eq!(found("conf.d/[!1]*.conf"), ["conf.d/20-b.conf"]);
         assert_eq!(found("conf.d/.*"), ["conf.d/.hidden.conf"]);

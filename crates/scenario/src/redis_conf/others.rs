@@ -9,7 +9,7 @@ use sim_node::config::setting::SettingKind;
 use sim_node::config::{self, Directive};
 
 /// Directives for a single node's addresses and files.
-pub(super) const OF_ONE_NODE: [&str; 24] = [
+pub(super) const NODE_SPECIFIC: [&str; 24] = [
     "bind",
     "bind-source-addr",
     "cluster-announce-bus-port",
@@ -37,7 +37,7 @@ pub(super) const OF_ONE_NODE: [&str; 24] = [
 ];
 
 /// Authentication directives, which are ignored because simulated clients do not authenticate.
-pub(super) const OF_SECRETS: [&str; 3] = ["masterauth", "masteruser", "requirepass"];
+pub(super) const CREDENTIALS: [&str; 3] = ["masterauth", "masteruser", "requirepass"];
 
 /// Values that later versions added to directives that the simulator implements.
 const LATER_VALUES: [(&str, &str); 3] = [
@@ -53,13 +53,13 @@ pub(super) fn is_name(word: &str) -> bool {
 }
 
 /// Returns the known directive that `name` is probably a typo of.
-pub(super) fn slip_of(name: &str) -> Option<&'static str> {
+pub(super) fn typo_of(name: &str) -> Option<&'static str> {
     /// Longer than any known directive name.
     const LETTERS_MAX: usize = 50;
     if name.len() > LETTERS_MAX || config::later(name).is_some() {
         return None;
     }
-    let known = config::directives().flat_map(Directive::names).chain(OF_ONE_NODE);
+    let known = config::directives().flat_map(Directive::names).chain(NODE_SPECIFIC);
     suggest::nearest(
         name,
         known.filter(|known| is_near(name, known) && is_same_word_by_word(name, known)),
@@ -92,7 +92,7 @@ pub(super) fn is_of_later_version(directive: &Directive, value: &str) -> bool {
         SettingKind::Integer(..) => is_number(),
         _ => false,
     };
-    is_word && (is_listed || (may_grow && !directive.is_acted_on()))
+    is_word && (is_listed || (may_grow && !directive.is_modelled()))
 }
 
 #[cfg(test)]
@@ -100,8 +100,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slip_is_told_from_the_name_of_another_version() {
-        for (slip, meant) in [
+    fn typos_are_distinguished_from_newer_directives() {
+        for (typo, expected) in [
             ("clutser-node-timeout", "cluster-node-timeout"),
             ("cluster-node-timeouts", "cluster-node-timeout"),
             ("clusternode-timeout", "cluster-node-timeout"),
@@ -110,7 +110,7 @@ mod tests {
             ("min-replica-to-write", "min-replicas-to-write"),
             ("replicaoff", "replicaof"),
         ] {
-            assert_eq!(slip_of(slip), Some(meant));
+            assert_eq!(typo_of(typo), Some(expected));
         }
         for other in [
             "active-defrag-cycle-us",
@@ -124,12 +124,12 @@ mod tests {
             "tcp-keepalive-probes",
         ] {
             assert!(is_name(other) && config::find(other).is_none(), "{other}");
-            assert_eq!(slip_of(other), None, "{other}");
+            assert_eq!(typo_of(other), None, "{other}");
         }
     }
 
     #[test]
-    fn what_is_no_word_is_no_name() {
+    fn invalid_names_are_rejected() {
         for wrong in ["{", "\"port\":", "port=7000", "port:", "07c37df", "[config]", "-p", ""] {
             assert!(!is_name(wrong), "{wrong}");
         }

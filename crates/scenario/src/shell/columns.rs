@@ -2,7 +2,7 @@
 
 use regex_automata::meta::Regex;
 
-use super::options::{self, Given, KnownOption, flag, value};
+use super::options::{self, ParsedArg, KnownOption, flag, value};
 use super::pattern::{self, Syntax};
 use super::{RefusedCommand, joined, lines};
 
@@ -30,7 +30,7 @@ impl CutFields {
         let mut list = None;
         for (at, given) in options::read(words, &CUT)? {
             match given {
-                Given::Option("delimiter", text) => match text.as_bytes() {
+                ParsedArg::Option("delimiter", text) => match text.as_bytes() {
                     [byte] => delimiter = *byte,
                     _ => {
                         return Err(RefusedCommand::new(
@@ -40,9 +40,9 @@ impl CutFields {
                         ));
                     }
                 },
-                Given::Option("only-delimited", _) => only_delimited = true,
-                Given::Option(name, text) => list = Some((ranges(at, text)?, name == "fields")),
-                Given::Operand(_) => return Err(RefusedCommand::file(at)),
+                ParsedArg::Option("only-delimited", _) => only_delimited = true,
+                ParsedArg::Option(name, text) => list = Some((ranges(at, text)?, name == "fields")),
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
             }
         }
         let Some((ranges, is_fields)) = list else {
@@ -126,7 +126,7 @@ impl Awk {
         let (mut separator, mut program) = (None, None);
         for (at, given) in options::read(words, &AWK)? {
             match given {
-                Given::Option(_, text) => match text.as_bytes() {
+                ParsedArg::Option(_, text) => match text.as_bytes() {
                     b" " => separator = None,
                     [byte] if !byte.is_ascii_alphabetic() && *byte != b'\\' => {
                         separator = Some(*byte);
@@ -139,8 +139,8 @@ impl Awk {
                         ));
                     }
                 },
-                Given::Operand(text) if program.is_none() => program = Some((at, text)),
-                Given::Operand(_) => return Err(RefusedCommand::file(at)),
+                ParsedArg::Operand(text) if program.is_none() => program = Some((at, text)),
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
             }
         }
         let Some((at, text)) = program else {

@@ -1,7 +1,7 @@
 //! `head`, `tail` and `wc`.
 
 use super::RefusedCommand;
-use super::options::{self, Given, KnownOption, NUMBER, flag, number, value};
+use super::options::{self, ParsedArg, KnownOption, NUMBER, flag, number, value};
 
 const ENDS: [KnownOption; 5] = [
     value('n', "lines"),
@@ -12,7 +12,7 @@ const ENDS: [KnownOption; 5] = [
 ];
 
 /// The default number of lines for `head` and `tail`.
-const USUAL: usize = 10;
+const DEFAULT_LINES: usize = 10;
 
 /// The count argument of `head` or `tail`, in lines or bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,16 +26,16 @@ struct TextPart {
 
 /// A parsed `head` command.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct HeadOf(TextPart);
+pub(super) struct HeadFilter(TextPart);
 
 /// A parsed `tail` command.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Tail(TextPart);
 
-impl HeadOf {
-    pub(super) fn parse(words: &[String]) -> Result<HeadOf, RefusedCommand> {
+impl HeadFilter {
+    pub(super) fn parse(words: &[String]) -> Result<HeadFilter, RefusedCommand> {
         let part = part(words, '-')?;
-        Ok(HeadOf(part))
+        Ok(HeadFilter(part))
     }
 
     pub(super) fn run(self, input: &[u8]) -> Vec<u8> {
@@ -70,15 +70,15 @@ impl Tail {
 }
 
 fn part(words: &[String], sign: char) -> Result<TextPart, RefusedCommand> {
-    let mut part = TextPart { count: USUAL, in_bytes: false, is_signed: false };
+    let mut part = TextPart { count: DEFAULT_LINES, in_bytes: false, is_signed: false };
     for (at, given) in options::read(words, &ENDS)? {
         let (text, in_bytes) = match given {
-            Given::Option("lines" | NUMBER, text) => (text, false),
-            Given::Option("bytes", text) => (text, true),
-            Given::Option(..) => continue,
+            ParsedArg::Option("lines" | NUMBER, text) => (text, false),
+            ParsedArg::Option("bytes", text) => (text, true),
+            ParsedArg::Option(..) => continue,
             // The obsolete form `tail +5`.
-            Given::Operand(word) if sign == '+' && word.starts_with('+') => (word, false),
-            Given::Operand(_) => return Err(RefusedCommand::file(at)),
+            ParsedArg::Operand(word) if sign == '+' && word.starts_with('+') => (word, false),
+            ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
         };
         let is_signed = text.starts_with(sign);
         let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
@@ -120,12 +120,12 @@ impl WordCount {
         let mut counts = [false; COUNTS.len()];
         for (at, given) in options::read(words, &COUNTS)? {
             match given {
-                Given::Option(name, _) => {
+                ParsedArg::Option(name, _) => {
                     for (counted, known) in counts.iter_mut().zip(&COUNTS) {
                         *counted |= known.name == name;
                     }
                 }
-                Given::Operand(_) => return Err(RefusedCommand::file(at)),
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
             }
         }
         let usual = [true, true, false, true, false];

@@ -6,9 +6,9 @@ use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 use regex_automata::{Anchored, Input, MatchKind};
 
-use super::options::{self, Given, KnownOption, NUMBER, OptionValue, flag, number, value};
+use super::options::{self, ParsedArg, KnownOption, NUMBER, OptionValue, flag, number, value};
 use super::pattern::{self, Syntax};
-use super::{Ended, RefusedCommand, lines};
+use super::{FilterOutput, RefusedCommand, lines};
 use sim_engine::admin::ExitCode;
 
 const OPTIONS: [KnownOption; 23] = [
@@ -63,7 +63,7 @@ struct Style {
     only_matching: bool,
     quiet: bool,
     numbers: bool,
-    most: Option<usize>,
+    max_count: Option<usize>,
     before: Option<usize>,
     after: Option<usize>,
 }
@@ -80,13 +80,13 @@ impl Grep {
         let (mut patterns, mut operands) = (Vec::new(), Vec::new());
         for (at, given) in options::read(words, &OPTIONS)? {
             match given {
-                Given::Option("regexp", pattern) => patterns.push((at, pattern)),
-                Given::Option("color", "always") => {
+                ParsedArg::Option("regexp", pattern) => patterns.push((at, pattern)),
+                ParsedArg::Option("color", "always") => {
                     let problem = "coloured output is not supported in a pipeline";
                     return Err(RefusedCommand::new(at, problem, "remove this option"));
                 }
-                Given::Option(name, value) => style.set(at, name, value)?,
-                Given::Operand(word) => operands.push((at, word)),
+                ParsedArg::Option(name, value) => style.set(at, name, value)?,
+                ParsedArg::Operand(word) => operands.push((at, word)),
             }
         }
         if patterns.is_empty() {
@@ -123,14 +123,14 @@ impl Grep {
         Ok(Grep { first, longest, style })
     }
 
-    pub(super) fn run(&self, input: &[u8]) -> Ended {
+    pub(super) fn run(&self, input: &[u8]) -> FilterOutput {
         let style = &self.style;
         let mut page = GrepOutput { style, out: Vec::new(), shown: 0 };
         let lines = lines(input);
         let (mut selected, mut pending) = (0, 0);
         for (at, line) in lines.iter().enumerate() {
             let is_selected = self.first.is_match(*line) != style.invert;
-            if style.most.is_some_and(|most| selected >= most) {
+            if style.max_count.is_some_and(|most| selected >= most) {
                 // Trailing context is still printed after the last match that `-m` allows.
                 if pending == 0 {
                     break;
@@ -155,7 +155,7 @@ impl Grep {
             (false, true) => format!("{selected}\n").into_bytes(),
             (false, false) => page.out,
         };
-        Ended { output, code: ExitCode(u8::from(selected == 0)) }
+        FilterOutput { output, code: ExitCode(u8::from(selected == 0)) }
     }
 
     fn show(&self, page: &mut GrepOutput<'_>, at: usize, line: &[u8]) {
@@ -197,7 +197,7 @@ impl Style {
             "only-matching" => self.only_matching = true,
             "quiet" | "silent" => self.quiet = true,
             "line-number" => self.numbers = true,
-            "max-count" => self.most = lines()?,
+            "max-count" => self.max_count = lines()?,
             "after-context" => self.after = lines()?,
             "before-context" => self.before = lines()?,
             "context" | NUMBER => (self.before, self.after) = (lines()?, lines()?),

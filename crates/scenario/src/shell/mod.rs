@@ -13,9 +13,9 @@ mod sort;
 mod translate;
 
 use columns::{Awk, CutFields};
-use ends::{HeadOf, Tail, WordCount};
+use ends::{HeadFilter, Tail, WordCount};
 use grep::Grep;
-use options::Given;
+use options::ParsedArg;
 use sort::{Sort, Unique};
 use translate::Translate;
 
@@ -35,7 +35,7 @@ pub struct Filter {
 #[derive(Debug, Clone)]
 enum FilterProgram {
     Grep(Box<Grep>),
-    Head(HeadOf),
+    Head(HeadFilter),
     Tail(Tail),
     Count(WordCount),
     Sort(Sort),
@@ -43,12 +43,12 @@ enum FilterProgram {
     Cut(CutFields),
     Translate(Translate),
     Columns(Awk),
-    Nothing,
+    Cat,
 }
 
 /// The output and exit code of a program.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Ended {
+pub struct FilterOutput {
     pub output: Vec<u8>,
     pub code: ExitCode,
 }
@@ -91,7 +91,7 @@ impl Filter {
     pub fn parse(words: Vec<String>) -> Result<Filter, RefusedCommand> {
         let program = match words.first().map_or("", String::as_str) {
             "grep" | "egrep" | "fgrep" => FilterProgram::Grep(Box::new(Grep::parse(&words)?)),
-            "head" => FilterProgram::Head(HeadOf::parse(&words)?),
+            "head" => FilterProgram::Head(HeadFilter::parse(&words)?),
             "tail" => FilterProgram::Tail(Tail::parse(&words)?),
             "wc" => FilterProgram::Count(WordCount::parse(&words)?),
             "sort" => FilterProgram::Sort(Sort::parse(&words)?),
@@ -101,9 +101,9 @@ impl Filter {
             "awk" => FilterProgram::Columns(Awk::parse(&words)?),
             "cat" => {
                 let given = options::read(&words, &[])?;
-                match given.iter().find(|(_, given)| *given != Given::Operand("-")) {
+                match given.iter().find(|(_, given)| *given != ParsedArg::Operand("-")) {
                     Some((word, _)) => return Err(RefusedCommand::file(*word)),
-                    None => FilterProgram::Nothing,
+                    None => FilterProgram::Cat,
                 }
             }
             other => {
@@ -122,7 +122,7 @@ impl Filter {
 
     /// Runs the program on the complete input.
     #[must_use]
-    pub fn run(&self, input: &[u8]) -> Ended {
+    pub fn run(&self, input: &[u8]) -> FilterOutput {
         let output = match &self.program {
             FilterProgram::Grep(grep) => return grep.run(input),
             FilterProgram::Head(head) => head.run(input),
@@ -133,9 +133,9 @@ impl Filter {
             FilterProgram::Cut(cut) => cut.run(input),
             FilterProgram::Translate(translate) => translate.run(input),
             FilterProgram::Columns(columns) => columns.run(input),
-            FilterProgram::Nothing => input.to_vec(),
+            FilterProgram::Cat => input.to_vec(),
         };
-        Ended { output, code: ExitCode(0) }
+        FilterOutput { output, code: ExitCode(0) }
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) const NUMBER: &str = "a number";
 
 /// A parsed option or operand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Given<'w> {
+pub(super) enum ParsedArg<'w> {
     /// An option's long name and its value, which is empty for a flag.
     Option(&'static str, &'w str),
     Operand(&'w str),
@@ -49,7 +49,7 @@ pub(super) const fn value(letter: char, name: &'static str) -> KnownOption {
 pub(super) fn read<'w>(
     words: &'w [String],
     known: &[KnownOption],
-) -> Result<Vec<(usize, Given<'w>)>, RefusedCommand> {
+) -> Result<Vec<(usize, ParsedArg<'w>)>, RefusedCommand> {
     let mut found = Vec::new();
     let mut rest = words.iter().map(String::as_str).enumerate().skip(1);
     let mut only_operands = false;
@@ -59,7 +59,7 @@ pub(super) fn read<'w>(
             None => Err(RefusedCommand::new(at, format!("`{word}` needs a value"), "expected a value after this option")),
         };
         if only_operands || word == "-" || !word.starts_with('-') {
-            found.push((at, Given::Operand(word)));
+            found.push((at, ParsedArg::Operand(word)));
         } else if word == "--" {
             only_operands = true;
         } else if let Some(long) = word.strip_prefix("--") {
@@ -73,22 +73,22 @@ pub(super) fn read<'w>(
                 (OptionValue::Value, None) => next_word()?,
                 (_, attached) => attached.unwrap_or_default(),
             };
-            found.push((at, Given::Option(option.name, value)));
+            found.push((at, ParsedArg::Option(option.name, value)));
         } else if word[1..].bytes().all(|byte| byte.is_ascii_digit())
             && known.iter().any(|option| option.name == NUMBER)
         {
-            found.push((at, Given::Option(NUMBER, &word[1..])));
+            found.push((at, ParsedArg::Option(NUMBER, &word[1..])));
         } else {
             for (letter_at, letter) in word.char_indices().skip(1) {
                 let option = known.iter().find(|option| option.letter == letter && letter != ' ');
                 let option = option.ok_or_else(|| unknown(at, &format!("-{letter}")))?;
                 if option.takes == OptionValue::Nothing {
-                    found.push((at, Given::Option(option.name, "")));
+                    found.push((at, ParsedArg::Option(option.name, "")));
                     continue;
                 }
                 let attached = &word[letter_at + letter.len_utf8()..];
                 let value = if attached.is_empty() { next_word()? } else { attached };
-                found.push((at, Given::Option(option.name, value)));
+                found.push((at, ParsedArg::Option(option.name, value)));
                 break;
             }
         }
@@ -130,14 +130,14 @@ mod tests {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let found = read(&words, &KNOWN).map_err(|refused| refused.word)?;
         let shown = |(at, given)| match given {
-            Given::Option(name, value) => (at, format!("{name}={value}")),
-            Given::Operand(word) => (at, word.to_owned()),
+            ParsedArg::Option(name, value) => (at, format!("{name}={value}")),
+            ParsedArg::Operand(word) => (at, word.to_owned()),
         };
         Ok(found.into_iter().map(shown).collect())
     }
 
     #[test]
-    fn options_are_read_as_by_getopt() {
+    fn options_are_parsed_like_getopt() {
         let read = |line| {
             let found = read_line(line).unwrap().into_iter();
             found.map(|(at, given)| format!("{at}:{given}")).collect::<Vec<_>>().join(" ")
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_is_refused_at_its_word() {
+    fn invalid_option_is_reported_at_its_word() {
         assert_eq!(read_line("grep x -iZ"), Err(2));
         assert_eq!(read_line("grep --ignore=x"), Err(1));
         assert_eq!(read_line("grep --nothing"), Err(1));

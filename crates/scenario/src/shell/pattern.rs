@@ -152,11 +152,11 @@ impl Translator<'_> {
 
     /// Applies a repetition to the last atom. The atom is wrapped in a group, because `a+?` would
     /// otherwise become a lazy match.
-    fn repeat(&mut self, how_often: &str) {
+    fn repeat(&mut self, quantifier: &str) {
         let begin = self.atom.unwrap_or(self.out.len());
         self.out.insert_str(begin, "(?:");
         self.out.push(')');
-        self.out.push_str(how_often);
+        self.out.push_str(quantifier);
     }
 
     /// Translates `{2}`, `{2,}`, `{,3}` or `{2,3}`. In an extended expression, any other `{` is a
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn characters_stand_for_themselves_where_they_cannot_be_operators() {
+    fn misplaced_operators_are_literals() {
         assert_eq!(basic("*a^b$c$"), r"\*a\^b\$c$");
         assert_eq!(basic(r"^*\(^a$\)"), r"^\*(?:^a$)");
         assert_eq!(extended("a{x}{,2}"), r"a\{x(?:\}){0,2}");
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_expression_is_refused() {
+    fn invalid_patterns_are_rejected() {
         for pattern in ["(a", "*a", "a|+", "[a", "[[:foo:]]", "[z-a]", "a\\", r"(a)\1", "{2}"] {
             assert!(translate(pattern, Syntax::Extended).is_err(), "{pattern}");
         }

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::io::Write as _;
 
-use super::options::{self, Given, KnownOption, flag, value};
+use super::options::{self, ParsedArg, KnownOption, flag, value};
 use super::{RefusedCommand, joined, lines};
 
 const SORT: [KnownOption; 5] = [
@@ -40,17 +40,17 @@ impl Sort {
         let mut sort = Sort::default();
         for (at, given) in options::read(words, &SORT)? {
             match given {
-                Given::Option("numeric-sort", _) => sort.numeric = true,
-                Given::Option("reverse", _) => sort.reverse = true,
-                Given::Option("unique", _) => sort.unique = true,
-                Given::Option("key", text) => sort.keys.push(key(text).ok_or_else(|| {
+                ParsedArg::Option("numeric-sort", _) => sort.numeric = true,
+                ParsedArg::Option("reverse", _) => sort.reverse = true,
+                ParsedArg::Option("unique", _) => sort.unique = true,
+                ParsedArg::Option("key", text) => sort.keys.push(key(text).ok_or_else(|| {
                     RefusedCommand::new(
                         at,
                         format!("unsupported sort key `{text}`"),
                         "expected a key such as `2` or `2,3nr`",
                     )
                 })?),
-                Given::Option(_, text) => match text.as_bytes() {
+                ParsedArg::Option(_, text) => match text.as_bytes() {
                     [byte] => sort.separator = Some(*byte),
                     _ => {
                         return Err(RefusedCommand::new(
@@ -60,7 +60,7 @@ impl Sort {
                         ));
                     }
                 },
-                Given::Operand(_) => return Err(RefusedCommand::file(at)),
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
             }
         }
         // Global flags apply only to keys that have no flags of their own.
@@ -201,10 +201,10 @@ impl Unique {
         let mut unique = Unique::default();
         for (at, given) in options::read(words, &UNIQUE)? {
             match given {
-                Given::Option("count", _) => unique.count = true,
-                Given::Option("repeated", _) => unique.repeated = true,
-                Given::Option(..) => unique.single = true,
-                Given::Operand(_) => return Err(RefusedCommand::file(at)),
+                ParsedArg::Option("count", _) => unique.count = true,
+                ParsedArg::Option("repeated", _) => unique.repeated = true,
+                ParsedArg::Option(..) => unique.single = true,
+                ParsedArg::Operand(_) => return Err(RefusedCommand::file(at)),
             }
         }
         Ok(unique)

@@ -34,13 +34,13 @@ fn refused(line: &str) -> usize {
 }
 
 #[test]
-fn every_program_prints_what_the_real_one_does() {
+fn output_matches_the_real_programs() {
     let mut count = 0;
     for block in RECORDED.strip_prefix("$ ").unwrap().split("\n$ ") {
         let (line, rest) = block.split_once('\n').unwrap();
         let (printed, code) = rest.trim_end().rsplit_once("= ").unwrap();
         let printed = printed.strip_suffix("\n(no newline)\n").unwrap_or(printed);
-        let first = Ended { output: NODES.into(), code: ExitCode(0) };
+        let first = FilterOutput { output: NODES.into(), code: ExitCode(0) };
         let ended = programs(line).iter().fold(first, |input, next| next.run(&input.output));
         assert_eq!(String::from_utf8(ended.output).unwrap(), printed, "{line}");
         assert_eq!(ended.code.0.to_string(), code, "{line}");
@@ -50,7 +50,7 @@ fn every_program_prints_what_the_real_one_does() {
 }
 
 #[test]
-fn what_is_not_simulated_is_refused_at_its_word() {
+fn unsupported_usage_is_reported_at_its_word() {
     for (line, word) in [
         ("less", 0),
         ("", 0),
@@ -83,7 +83,7 @@ fn what_is_not_simulated_is_refused_at_its_word() {
 }
 
 #[test]
-fn lines_that_end_with_a_carriage_return_keep_it() {
+fn carriage_returns_are_preserved() {
     let run = |line| programs(line).pop().unwrap().run(b"cluster_state:ok\r\n").output;
     assert_eq!(run("grep ok$"), b"", "`$` does not match before a carriage return");
     assert_eq!(run("tr -d '\\r'"), b"cluster_state:ok\n");
@@ -91,7 +91,7 @@ fn lines_that_end_with_a_carriage_return_keep_it() {
 }
 
 #[test]
-fn a_last_line_without_an_end_gets_one_from_grep_only() {
+fn only_grep_adds_a_final_newline() {
     let run = |line| programs(line).pop().unwrap().run(b"a\nb").output;
     assert_eq!(run("grep b"), b"b\n");
     assert_eq!(run("tail -1"), b"b");

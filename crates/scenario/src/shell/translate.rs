@@ -1,7 +1,7 @@
 //! `tr`, which operates on bytes as the GNU version does.
 
 use super::RefusedCommand;
-use super::options::{self, Given, KnownOption, flag};
+use super::options::{self, ParsedArg, KnownOption, flag};
 
 const OPTIONS: [KnownOption; 2] = [flag('d', "delete"), flag('s', "squeeze-repeats")];
 
@@ -19,15 +19,15 @@ impl Translate {
         let mut sets = Vec::new();
         for (at, given) in options::read(words, &OPTIONS)? {
             match given {
-                Given::Option("delete", _) => delete = true,
-                Given::Option(..) => squeeze = true,
-                Given::Operand(text) => sets.push(set(at, text)?),
+                ParsedArg::Option("delete", _) => delete = true,
+                ParsedArg::Option(..) => squeeze = true,
+                ParsedArg::Operand(text) => sets.push(set(at, text)?),
             }
         }
         let mut to: Vec<Option<u8>> = (0..=u8::MAX).map(Some).collect();
         let squeezed = match (sets.as_slice(), delete, squeeze) {
-            ([gone], true, false) => {
-                gone.iter().for_each(|&byte| to[usize::from(byte)] = None);
+            ([deleted], true, false) => {
+                deleted.iter().for_each(|&byte| to[usize::from(byte)] = None);
                 Vec::new()
             }
             ([set], false, true) => set.clone(),

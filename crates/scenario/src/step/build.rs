@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 
 use crate::condition::Condition;
-use crate::inquiry::{Asked, Inquiry, Test};
-use crate::step::{Command, Manner, RedisCli, Step};
+use crate::inquiry::{QueryTarget, ClientQuery, ReplyCheck};
+use crate::step::{Command, CliRunMode, RedisCli, Step};
 use crate::units::SpanRange;
-use crate::words::Counted;
+use crate::words::ArgTemplate;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_store::time::Span;
@@ -69,9 +69,9 @@ impl Step {
     /// Builds `wait until NODE info FIELD = VALUE within 1m`.
     #[must_use]
     pub fn wait_for_info(node: NodeNo, field: &str, value: &str, within: Span) -> Step {
-        let (field, test) = (Some(field.to_owned()), Test::Equal(Counted::plain(value.to_owned())));
-        let info = Inquiry::new(Asked::Nodes(vec![node]), argv!["info", "everything"]);
-        Step::WaitReply(Inquiry { field, test, ..info }, Some(within))
+        let (field, test) = (Some(field.to_owned()), ReplyCheck::Equal(ArgTemplate::plain(value.to_owned())));
+        let info = ClientQuery::new(QueryTarget::Nodes(vec![node]), argv!["info", "everything"]);
+        Step::WaitReply(ClientQuery { field, test, ..info }, Some(within))
     }
 }
 
@@ -80,12 +80,12 @@ impl RedisCli {
     #[must_use]
     pub fn to(address: SocketAddr, command: Vec<String>) -> RedisCli {
         let options = argv!["-h", address.ip(), "-p", address.port()];
-        RedisCli::new([options, command].concat(), Manner::Whole)
+        RedisCli::new([options, command].concat(), CliRunMode::Whole)
     }
 
     /// Builds `redis-cli --cluster COMMAND…`.
     #[must_use]
     pub fn cluster_manager(command: Vec<String>) -> RedisCli {
-        RedisCli::new([argv!["--cluster"], command].concat(), Manner::Whole)
+        RedisCli::new([argv!["--cluster"], command].concat(), CliRunMode::Whole)
     }
 }

@@ -6,8 +6,8 @@
 use std::net::SocketAddr;
 
 use crate::diagnostic::Diagnostic;
-use crate::roster::HOME;
-use crate::step::{Command, Manner, RedisCli, Step, check_name};
+use crate::roster::DEFAULT_IP;
+use crate::step::{Command, CliRunMode, RedisCli, Step, check_name};
 use crate::suggest;
 use crate::words::{Cursor, Word, expand};
 use sim_engine::network::NodeNo;
@@ -46,7 +46,7 @@ pub(super) fn on_any_node(cursor: &mut Cursor<'_>, name: &Word) -> Result<Step, 
     let words = args(cursor.ahead().iter().map(|word| &word.text));
     let has_keys = command::spec_of(&words)
         .is_some_and(|spec| spec.keys.first > 0 || ROUTED.contains(&spec.name));
-    if !has_keys && !command::only_asks(&words) {
+    if !has_keys && !command::is_query(&words) {
         check_name(&name.text, name.span.clone())?;
         let command = cursor.text_from(name);
         let label = "this command affects only the node that receives it";
@@ -80,7 +80,7 @@ fn redis_cli(
         ),
         words: options.iter().map(|&option| option.to_owned()).chain(command).collect(),
         typed: Vec::new(),
-        manner: Manner::Direct(node),
+        manner: CliRunMode::Direct(node),
         filters: Vec::new(),
     };
     Ok(Step::Command(Command::RedisCli(cli)))
@@ -98,12 +98,12 @@ impl RedisCli {
     pub fn connected_to(&self, address: SocketAddr) -> RedisCli {
         let (options, command) = self.words.split_at(self.words.len() - self.command().len());
         let mut words = options.to_vec();
-        if address.ip() != HOME {
+        if address.ip() != DEFAULT_IP {
             words.extend(["-h".to_owned(), address.ip().to_string()]);
         }
         words.extend(["-p".to_owned(), address.port().to_string()]);
         let line = format!("redis-cli {} {}", words.join(" "), self.command_text());
         words.extend_from_slice(command);
-        RedisCli { line, words, manner: Manner::Whole, ..self.clone() }
+        RedisCli { line, words, manner: CliRunMode::Whole, ..self.clone() }
     }
 }

@@ -28,7 +28,7 @@ mod network;
 mod pasted;
 mod pattern;
 mod process;
-mod sabotage;
+mod faults;
 mod shell;
 mod text;
 mod timing;
@@ -38,22 +38,22 @@ mod workload;
 
 pub use build::TimedStep;
 pub(crate) use direct::is_redis_command;
-pub use name::{Nameable, Selector};
-pub use pasted::{as_typed, redis_prompt};
+pub use name::{LetValue, Selector};
+pub use pasted::{normalise_line, redis_prompt};
 pub use pattern::Pattern;
 pub use process::ProcessAction;
 pub use text::Renaming;
-pub use text::{Unsayable, beside_the_script};
+pub use text::{UnwritableStep, schedule_lines};
 pub(crate) use text::{times, typed as typed_text};
-pub use typed::{Command, Document, Manner, RedisCli, TypedLine};
+pub use typed::{Command, ShownFile, CliRunMode, RedisCli, TypedLine};
 pub(crate) use typed::{check_name, not_modelled};
-pub use workload::{Operand as WorkloadOperand, WorkloadQuestion};
+pub use workload::{Operand as WorkloadOperand, WorkloadAssertion};
 
 use std::net::SocketAddr;
 
 use crate::condition::Condition;
 use crate::diagnostic::Diagnostic;
-use crate::inquiry::Inquiry;
+use crate::inquiry::ClientQuery;
 use crate::phrases;
 use crate::roster::Roster;
 use crate::source::Source;
@@ -90,13 +90,13 @@ pub enum Step {
     /// Fails the run unless the condition holds.
     Expect(Condition),
     /// Sends a command, and fails the run if the reply is an error.
-    Send(Inquiry),
+    Send(ClientQuery),
     /// Sends a command, and fails the run unless the reply passes the assertion.
-    ExpectReply(Inquiry),
+    ExpectReply(ClientQuery),
     /// Repeats a command until the reply passes the assertion, with an optional timeout.
-    WaitReply(Inquiry, Option<Span>),
+    WaitReply(ClientQuery, Option<Span>),
     /// Connects subscribers that stay connected and collect messages.
-    Listen(Inquiry),
+    Listen(ClientQuery),
     /// Fails the run unless all subscribers have received this text.
     ExpectHeard(String),
     /// Waits until all subscribers have received this text, with an optional timeout.
@@ -105,13 +105,13 @@ pub enum Step {
     /// Stops a workload and reports which of its writes survived.
     StopWorkload(String),
     /// Fails the run unless a workload counter passes the comparison.
-    ExpectWorkload(String, WorkloadQuestion),
+    ExpectWorkload(String, WorkloadAssertion),
     /// Fails the run if any of these invariants has been violated so far.
     ExpectInvariants(Vec<Invariant>),
     /// Changes the version that these nodes run after their next start.
     Upgrade(Vec<NodeNo>, Version),
     /// Binds a name to a node, a number or a node ID.
-    Let(String, Nameable),
+    Let(String, LetValue),
     /// Prints the lines that these nodes have logged since the previous `log` step.
     Log(Vec<NodeNo>),
     /// Prints a comment.
@@ -155,7 +155,7 @@ impl Step {
 
     /// Returns true if the step is an assertion, a wait for a condition, or `ask`.
     #[must_use]
-    pub fn is_question(&self) -> bool {
+    pub fn is_assertion(&self) -> bool {
         let is_expected = matches!(
             self,
             Step::Expect(_)
@@ -201,8 +201,8 @@ const VERBS: [(&str, Parse); 50] = [
     ("redis-server", typed::redis_server),
     ("cat", typed::show_file),
     ("vi", typed::show_file),
-    ("mkdir", typed::nothing),
-    ("cd", typed::nothing),
+    ("mkdir", typed::no_op),
+    ("cd", typed::no_op),
     ("start", process::parse),
     ("stop", process::parse),
     ("kill", process::parse),
@@ -212,15 +212,15 @@ const VERBS: [(&str, Parse); 50] = [
     ("resume", process::parse),
     ("power-off", process::power_off),
     ("reboot", process::parse),
-    ("crash", |cursor, _| sabotage::arm(cursor, DeathKind::Kill)),
+    ("crash", |cursor, _| faults::arm(cursor, DeathKind::Kill)),
     ("disarm", |cursor, _| network::on_nodes(cursor, Fault::Disarm)),
-    ("slow", sabotage::slow),
-    ("lose", sabotage::lose),
-    ("tear", sabotage::tear),
+    ("slow", faults::slow),
+    ("lose", faults::lose),
+    ("tear", faults::tear),
     ("snapshot", |cursor, _| network::on_nodes(cursor, Fault::Snapshot)),
     ("restore", |cursor, _| network::on_nodes(cursor, Fault::Restore)),
-    ("move", sabotage::relocate),
-    ("upgrade", sabotage::upgrade),
+    ("move", faults::relocate),
+    ("upgrade", faults::upgrade),
     ("clock", network::clock),
     ("partition", network::partition),
     ("cut", network::cut),
@@ -228,10 +228,10 @@ const VERBS: [(&str, Parse); 50] = [
     ("random", pattern::parse),
     ("delay", network::delay),
     ("drop", network::drop),
-    ("hold", sabotage::hold),
-    ("release", sabotage::release),
-    ("flap", sabotage::flap),
-    ("swizzle", sabotage::swizzle),
+    ("hold", faults::hold),
+    ("release", faults::release),
+    ("flap", faults::flap),
+    ("swizzle", faults::swizzle),
     ("wait", wait::wait),
     ("expect", wait::expect),
     ("send", client::send),
@@ -271,7 +271,7 @@ pub(crate) fn parse_with_note(
     context: Context<'_>,
 ) -> Result<(Entry, Option<String>), Diagnostic> {
     if let Some(newline) = line.text.find(['\n', '\r']) {
-        let span = line.place(newline..newline + 1);
+        let span = line.source_span(newline..newline + 1);
         return Err(Diagnostic::new("a step must be a single line", span, "unexpected line break"));
     }
     if line.text == ">" {
@@ -280,9 +280,9 @@ pub(crate) fn parse_with_note(
     if let Some(typed) = line.text.strip_prefix("> ") {
         return Ok((Entry::Typed(typed.to_owned()), None));
     }
-    let pipeline = if is_for_a_shell(line) { Some(shell::read(line)?) } else { None };
+    let pipeline = if is_shell_command(line) { Some(shell::read(line)?) } else { None };
     let command = pipeline.as_ref().map_or(line, |pipeline| &pipeline.command);
-    let words = remark(command).map_or_else(|| command.words(), Ok)?;
+    let words = comment_words(command).map_or_else(|| command.words(), Ok)?;
     let (words, lasts) = timing::lasts(&words)?;
     let mut cursor = Cursor::new(command, words, context.roster);
     let at = match cursor.take_if("at") {
@@ -301,13 +301,13 @@ pub(crate) fn parse_with_note(
     timing::check(&step, verb, after, lasts, context.roster.len() as u32)?;
     let note = cursor.into_note();
     if let Some(Pipeline { command, filters }) = pipeline {
-        typed::put_through(&mut step, line, command.text.len(), filters)?;
+        typed::attach_filters(&mut step, line, command.text.len(), filters)?;
     }
     Ok((Entry::Step { at, after, lasts, begin, step }, note))
 }
 
 /// Returns true if the line is a shell command, so that pipes and other shell syntax apply.
-fn is_for_a_shell(line: &Line) -> bool {
+fn is_shell_command(line: &Line) -> bool {
     const VERBS: [&str; 8] =
         ["redis-cli", "redis-server", "cat", "vi", "abort", "in", "beside", "on"];
     from_verb(&line.text).next().is_some_and(|verb| VERBS.contains(&verb) || is_direct(verb))
@@ -315,12 +315,12 @@ fn is_for_a_shell(line: &Line) -> bool {
 
 /// Returns true if a step that begins with this word is a Redis command. Steps and shell commands take precedence.
 fn is_direct(word: &str) -> bool {
-    !verbs().any(|verb| verb == word) && shell::instead_of(word).is_none() && is_redis_command(word)
+    !verbs().any(|verb| verb == word) && shell::hint_for(word).is_none() && is_redis_command(word)
 }
 
 /// Returns true if the line is a comment step, ignoring any `at` or `after` prefix.
 #[must_use]
-pub fn is_remark(line: &Line) -> bool {
+pub fn is_comment(line: &Line) -> bool {
     let verb = from_verb(&line.text).next();
     verb.is_some_and(|verb| verb == "note" || verb.starts_with('#'))
 }
@@ -339,20 +339,20 @@ pub fn from_verb(line: &str) -> impl Iterator<Item = &str> {
 /// Returns the verb of a line in its canonical wording: `kill` for `crash 7002`, `redis-cli` for a Redis command.
 #[must_use]
 pub fn canonical_verb(text: &str) -> Option<String> {
-    let line = as_typed(Line::new(text.to_owned(), 0..text.len(), &Source::new("", text))).ok()?;
+    let line = normalise_line(Line::new(text.to_owned(), 0..text.len(), &Source::new("", text))).ok()?;
     let verb = from_verb(&line.text).next()?;
     Some(if verb == "on" || is_direct(verb) { "redis-cli" } else { verb }.to_owned())
 }
 
 /// Splits a comment step into its time prefix, its verb and one word of raw text, in which quotes
 /// are not special. Returns `None` for other steps.
-fn remark(line: &Line) -> Option<Vec<Word>> {
+fn comment_words(line: &Line) -> Option<Vec<Word>> {
     let mut rest = line.text.trim_start();
     let mut words = Vec::new();
     let mut take = |rest: &mut &str, length: usize| {
         let (text, behind) = rest.split_at(length);
         let at = line.text.len() - rest.len();
-        let span = line.place(at..at + length);
+        let span = line.source_span(at..at + length);
         words.push(Word { text: text.to_owned(), span, at, quoted: false, meant: Vec::new() });
         *rest = behind.trim_start();
     };
@@ -393,7 +393,7 @@ fn unknown_verb(verb: &Word) -> Diagnostic {
     let message = format!("unknown step `{}`", verb.text);
     let hint = match verb.text.as_str() {
         text if text.starts_with('>') => Some("an input line must start with `> `, including the space".to_owned()),
-        text if shell::instead_of(text).is_some() => shell::instead_of(text).map(str::to_owned),
+        text if shell::hint_for(text).is_some() => shell::hint_for(text).map(str::to_owned),
         text => Some(match suggest::nearest(text, verbs().chain(["cluster"])) {
             Some(near) => format!("did you mean `{near}`?"),
             None => {

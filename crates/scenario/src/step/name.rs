@@ -12,7 +12,7 @@ use sim_store::slot::{SLOTS, Slot};
 
 /// The value that a `let` step binds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Nameable {
+pub enum LetValue {
     Node(Selector),
     /// The current value of a field in the node's CLUSTER INFO.
     Number(NodeNo, Field),
@@ -56,20 +56,20 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
     cursor.keyword("=")?;
     if let Some(id) = cursor.peek().and_then(|word| word.text.parse().ok()) {
         cursor.take("an ID")?;
-        return Ok(Step::Let(name.text.clone(), Nameable::Id(id)));
+        return Ok(Step::Let(name.text.clone(), LetValue::Id(id)));
     }
     let is_number = cursor.peek().is_some_and(|word| word.text.starts_with("cluster_"));
     let what = match is_number {
         true => number(cursor)?,
-        false => Nameable::Node(selector(cursor)?),
+        false => LetValue::Node(selector(cursor)?),
     };
     Ok(Step::Let(name.text.clone(), what))
 }
 
-fn number(cursor: &mut Cursor<'_>) -> Result<Nameable, Diagnostic> {
+fn number(cursor: &mut Cursor<'_>) -> Result<LetValue, Diagnostic> {
     let field = condition::field(cursor)?;
     cursor.keyword("of")?;
-    Ok(Nameable::Number(cursor.node()?, field))
+    Ok(LetValue::Number(cursor.node()?, field))
 }
 
 fn selector(cursor: &mut Cursor<'_>) -> Result<Selector, Diagnostic> {

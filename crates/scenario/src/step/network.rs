@@ -4,11 +4,11 @@ use sim_engine::network::graph::Delay;
 use std::collections::BTreeSet;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::NoNode;
-use crate::source::Bytes;
-use crate::step::{Step, sabotage};
+use crate::roster::NodeLookupError;
+use crate::source::ByteSpan;
+use crate::step::{Step, faults};
 use crate::suggest;
-use crate::units::{self, BadUnit};
+use crate::units::{self, InvalidValue};
 use crate::words::{Cursor, Word};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
@@ -27,7 +27,7 @@ pub(super) fn each(nodes: &[NodeNo], fault: impl Fn(NodeNo) -> Fault) -> Step {
 }
 
 /// Builds a step that applies `fault` to every path from a node in `from` to a node in `to`.
-pub(super) fn each_way<T: From<NodeNo>>(
+pub(super) fn each_path<T: From<NodeNo>>(
     from: &[NodeNo],
     to: &[NodeNo],
     fault: impl Fn(T, T) -> Fault,
@@ -48,7 +48,7 @@ pub(super) fn groups(
     stop: impl Fn(&str) -> bool,
 ) -> Result<Vec<Vec<NodeNo>>, Diagnostic> {
     let mut groups: Vec<Vec<NodeNo>> = Vec::new();
-    let mut named: Vec<(NodeNo, Bytes)> = Vec::new();
+    let mut named: Vec<(NodeNo, ByteSpan)> = Vec::new();
     let mut rest_group = None;
     loop {
         if let Some(rest) = cursor.take_if("rest") {
@@ -84,13 +84,13 @@ pub(super) fn groups(
 /// Parses nodes up to a stop word, rejecting any that are already in `named`.
 fn group(
     cursor: &mut Cursor<'_>,
-    named: &mut Vec<(NodeNo, Bytes)>,
+    named: &mut Vec<(NodeNo, ByteSpan)>,
     stop: &dyn Fn(&str) -> bool,
 ) -> Result<Vec<NodeNo>, Diagnostic> {
     let mut group = Vec::new();
     while group.is_empty() || cursor.peek().is_some_and(|word| !stop(&word.text)) {
         let nodes = cursor.node_or_group()?;
-        cursor.refuse_twice(named, &nodes)?;
+        cursor.reject_duplicates(named, &nodes)?;
         group.extend(nodes.iter().map(|(node, _)| *node));
         named.extend(nodes);
     }
@@ -98,7 +98,7 @@ fn group(
 }
 
 /// Parses `NODE… -> NODE…`, up to the end of the line or a stop word.
-pub(super) fn ends(
+pub(super) fn endpoints(
     cursor: &mut Cursor<'_>,
     stop: impl Fn(&str) -> bool,
 ) -> Result<(Vec<NodeNo>, Vec<NodeNo>), Diagnostic> {
@@ -117,7 +117,7 @@ pub(super) fn ends(
 /// Parses `clients`, or nodes up to a stop word.
 fn sites(
     cursor: &mut Cursor<'_>,
-    named: &mut Vec<(NodeNo, Bytes)>,
+    named: &mut Vec<(NodeNo, ByteSpan)>,
     stop: &dyn Fn(&str) -> bool,
 ) -> Result<Vec<Site>, Diagnostic> {
     if cursor.take_if("clients").is_some() {
@@ -127,7 +127,7 @@ fn sites(
 }
 
 /// Returns the name of a site for error messages.
-fn called(cursor: &Cursor<'_>, site: Site) -> String {
+fn site_name(cursor: &Cursor<'_>, site: Site) -> String {
     match site {
         Site::Node(node) | Site::Beside(node) => cursor.roster().name(node),
         Site::Clients => "clients".to_owned(),
@@ -135,7 +135,7 @@ fn called(cursor: &Cursor<'_>, site: Site) -> String {
 }
 
 /// Parses `NODE… -> NODE…`, or `<->` for both directions. One side may be `clients`.
-fn way(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
+fn path_spec(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
     const BOTH: &str = "<->";
     let from = sites(cursor, &mut Vec::new(), &|word| word == "->" || word == BOTH)?;
     let is_mutual = cursor.peek().is_some_and(|word| word.text == BOTH);
@@ -148,7 +148,7 @@ fn way(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
                 ("clients are on both sides".to_owned(), "there is no traffic between clients")
             }
             _ => {
-                (format!("node {} is on both sides", called(cursor, both)), "a node has no network path to itself")
+                (format!("node {} is on both sides", site_name(cursor, both)), "a node has no network path to itself")
             }
         };
         return Err(Diagnostic::new(message, arrow, label));
@@ -156,35 +156,35 @@ fn way(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
     let pairs = |from: &[Site], to: &[Site]| -> Vec<(Site, Site)> {
         from.iter().flat_map(|&from| to.iter().map(move |&to| (from, to))).collect()
     };
-    let mut ways = pairs(&from, &to);
+    let mut paths = pairs(&from, &to);
     if is_mutual {
-        ways.extend(pairs(&to, &from));
+        paths.extend(pairs(&to, &from));
     }
-    Ok(ways)
+    Ok(paths)
 }
 
 /// Parses `NODE… -> NODE… [and NODE… -> NODE…]`.
-fn ways(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
-    let mut ways: Vec<(Site, Site)> = Vec::new();
+fn path_list(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
+    let mut paths: Vec<(Site, Site)> = Vec::new();
     loop {
-        let more = way(cursor)?;
-        let known: BTreeSet<&(Site, Site)> = ways.iter().collect();
-        let twice = more.iter().find(|way| known.contains(way));
+        let more = path_spec(cursor)?;
+        let known: BTreeSet<&(Site, Site)> = paths.iter().collect();
+        let twice = more.iter().find(|path| known.contains(path));
         if let Some(&(from, to)) = twice.filter(|_| !cursor.is_example()) {
-            let [from, to] = [from, to].map(|site| called(cursor, site));
+            let [from, to] = [from, to].map(|site| site_name(cursor, site));
             let message = format!("duplicate path {from} -> {to}");
             return Err(Diagnostic::new(message, cursor.last_span(), "listed again here"));
         }
-        ways.extend(more);
+        paths.extend(more);
         if cursor.take_if("and").is_none() {
-            return Ok(ways);
+            return Ok(paths);
         }
     }
 }
 
 /// Parses `cut NODE… -> NODE… [and NODE… -> NODE…]` or `cut clients <-> NODE…`.
 pub(super) fn cut(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    Ok(Step::Disturb(vec![Fault::Cut(ways(cursor)?)]))
+    Ok(Step::Disturb(vec![Fault::Cut(path_list(cursor)?)]))
 }
 
 /// Parses `heal`, which restores all paths, or `heal NODE… -> NODE…`, which restores only some.
@@ -192,7 +192,7 @@ pub(super) fn heal(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     if cursor.peek().is_none() {
         return Ok(Step::Disturb(vec![Fault::Heal]));
     }
-    Ok(Step::Disturb(vec![Fault::Mend(ways(cursor)?)]))
+    Ok(Step::Disturb(vec![Fault::Mend(path_list(cursor)?)]))
 }
 
 /// Returns the last word of the line if it starts with a digit and is not a node. It is either the
@@ -200,16 +200,16 @@ pub(super) fn heal(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
 pub(super) fn number_at_end<'a>(cursor: &Cursor<'a>) -> Option<&'a str> {
     let last = cursor.ahead().last()?.text.as_str();
     let is_number = last.starts_with(|c: char| c.is_ascii_digit()) && !last.contains(':');
-    let is_unknown = matches!(cursor.roster().find(last), Err(NoNode::Unknown));
+    let is_unknown = matches!(cursor.roster().find(last), Err(NodeLookupError::Unknown));
     (is_number && is_unknown).then_some(last)
 }
 
 /// Parses the value after a list of nodes. A bare number that resembles a port gets a special
 /// error, since it could be a value without a unit or a misspelt node.
-pub(super) fn value_behind_nodes<T>(
+pub(super) fn value_after_nodes<T>(
     cursor: &mut Cursor<'_>,
     what: &str,
-    read: impl FnOnce(&str) -> Result<T, BadUnit>,
+    read: impl FnOnce(&str) -> Result<T, InvalidValue>,
 ) -> Result<T, Diagnostic> {
     let names = cursor.roster().names();
     let is_bare = |word: &&Word| word.text.bytes().all(|byte| byte.is_ascii_digit());
@@ -228,28 +228,28 @@ pub(super) fn value_behind_nodes<T>(
 pub(super) fn delay(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let last = number_at_end(cursor);
     let is_delay = |word: &str| word.contains(char::is_alphabetic) || last == Some(word);
-    let (from, to) = ends(cursor, is_delay)?;
-    let range = value_behind_nodes(cursor, "a delay such as `50ms..80ms`", units::span_range)?;
+    let (from, to) = endpoints(cursor, is_delay)?;
+    let range = value_after_nodes(cursor, "a delay such as `50ms..80ms`", units::span_range)?;
     let delay = Delay { low: range.low, high: range.high };
-    Ok(each_way(&from, &to, |from, to| Fault::Delay(from, to, delay)))
+    Ok(each_path(&from, &to, |from, to| Fault::Delay(from, to, delay)))
 }
 
 /// Parses `drop 10% NODE… -> NODE…`, where the percentage may also come last, or
 /// `drop 2 FAIL NODE… -> NODE…`.
 pub(super) fn drop(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    if sabotage::is_about_messages(cursor) {
-        return sabotage::drop_next(cursor);
+    if faults::is_about_messages(cursor) {
+        return faults::drop_next(cursor);
     }
     const SHARE: &str = "a percentage such as `10%`";
     if cursor.peek().is_some_and(|word| word.text.ends_with('%')) {
         let share = cursor.value(SHARE, units::per_mille)?;
-        let (from, to) = ends(cursor, |_| false)?;
-        return Ok(each_way(&from, &to, |from, to| Fault::Loss(from, to, share)));
+        let (from, to) = endpoints(cursor, |_| false)?;
+        return Ok(each_path(&from, &to, |from, to| Fault::Loss(from, to, share)));
     }
     let last = number_at_end(cursor);
-    let (from, to) = ends(cursor, |word| word.ends_with('%') || last == Some(word))?;
-    let share = value_behind_nodes(cursor, SHARE, units::per_mille)?;
-    Ok(each_way(&from, &to, |from, to| Fault::Loss(from, to, share)))
+    let (from, to) = endpoints(cursor, |word| word.ends_with('%') || last == Some(word))?;
+    let share = value_after_nodes(cursor, SHARE, units::per_mille)?;
+    Ok(each_path(&from, &to, |from, to| Fault::Loss(from, to, share)))
 }
 
 /// Parses `clock NODE… +30s` or `clock NODE… drift -50ppm`.

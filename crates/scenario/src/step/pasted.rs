@@ -5,24 +5,24 @@
 use crate::characters::{DOUBLE_QUOTES, SINGLE_QUOTES, is_dash};
 use crate::diagnostic::Diagnostic;
 use crate::phrases;
-use crate::source::Bytes;
+use crate::source::ByteSpan;
 use crate::spelling::plain_quote;
-use crate::step::{from_verb, is_remark, typed, verbs};
+use crate::step::{from_verb, is_comment, typed, verbs};
 use crate::words::Line;
 
 /// Programs that are recognised after a shell prompt.
-const TYPED: [&str; 6] = ["redis-cli", "redis-server", "cat", "vi", "mkdir", "cd"];
+const SHELL_PROGRAMS: [&str; 6] = ["redis-cli", "redis-server", "cat", "vi", "mkdir", "cd"];
 
 /// Verbs of steps that contain no free text, so their dashes and arrows can be normalised safely.
 const PLAIN: [&str; 8] = ["cut", "delay", "drop", "hold", "release", "heal", "clock", "power-off"];
 
 /// A line that starts with a redis-cli prompt, such as `127.0.0.1:7000> get key`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Prompted {
+pub struct RedisPrompt {
     /// The server's address, or `None` if the prompt does not show it.
     pub address: Option<(String, u16)>,
     /// The range of the prompt within the line.
-    pub prompt: Bytes,
+    pub prompt: ByteSpan,
     /// The offset in the line at which the input starts.
     pub typed: usize,
 }
@@ -31,13 +31,13 @@ pub struct Prompted {
 ///
 /// # Errors
 /// Fails if a typographic quote is not closed.
-pub fn as_typed(mut line: Line) -> Result<Line, Diagnostic> {
+pub fn normalise_line(mut line: Line) -> Result<Line, Diagnostic> {
     join_lines(&mut line);
     if let Some(end) = shell_prompt(&line.text) {
         line = line.part(end..line.text.len());
     }
     // Comments are free text, so they are left unchanged.
-    if !is_remark(&line) {
+    if !is_comment(&line) {
         straighten_quotes(&mut line)?;
         straighten_verb(&mut line);
         line = phrases::normalise_step(line);
@@ -73,7 +73,7 @@ fn shell_prompt(text: &str) -> Option<usize> {
         let command = text[end..].trim_start();
         let is_alone = text[..end - 1].ends_with(char::is_whitespace);
         let ends_prompt = !is_alone || text[..end].ends_with(['$', '%']);
-        let is_typed = command.split_whitespace().next().is_some_and(|word| TYPED.contains(&word));
+        let is_typed = command.split_whitespace().next().is_some_and(|word| SHELL_PROGRAMS.contains(&word));
         (is_typed && ends_prompt && command.len() < text.len() - end)
             .then(|| text.len() - command.len())
     })
@@ -81,7 +81,7 @@ fn shell_prompt(text: &str) -> Option<usize> {
 
 /// Parses a redis-cli prompt at the start of `text`.
 #[must_use]
-pub fn redis_prompt(text: &str) -> Option<Prompted> {
+pub fn redis_prompt(text: &str) -> Option<RedisPrompt> {
     let begin = text.len() - text.trim_start().len();
     let end = begin + text[begin..].find('>')?;
     let typed = match &text[end + 1..] {
@@ -90,7 +90,7 @@ pub fn redis_prompt(text: &str) -> Option<Prompted> {
     };
     let prompt = text[begin..end].strip_prefix("redis ").unwrap_or(&text[begin..end]);
     if matches!(prompt, "not connected" | "redis") {
-        return Some(Prompted { address: None, prompt: begin..end, typed });
+        return Some(RedisPrompt { address: None, prompt: begin..end, typed });
     }
     // The prompt ends with `(TX)` in a transaction, and with `[1]` in a database other than 0.
     let address = prompt.strip_suffix("(TX)").unwrap_or(prompt);
@@ -101,7 +101,7 @@ pub fn redis_prompt(text: &str) -> Option<Prompted> {
     let host = host.trim_matches(['[', ']']);
     let is_host = !host.is_empty() && !host.contains([' ', '/', '\\', '"', '\'']);
     let port = port.parse().ok().filter(|_| is_host)?;
-    Some(Prompted { address: Some((host.to_owned(), port)), prompt: begin..end, typed })
+    Some(RedisPrompt { address: Some((host.to_owned(), port)), prompt: begin..end, typed })
 }
 
 /// Replaces typographic quotes around words with ASCII quotes. Those inside a word or inside ASCII
@@ -123,7 +123,7 @@ fn straighten_quotes(line: &mut Line) -> Result<(), Diagnostic> {
             (None, _) if before.is_whitespace() && DOUBLE_QUOTES.contains(&c) => {
                 let Some(end) = closing(&line.text, next, &DOUBLE_QUOTES) else {
                     let message = "unclosed quote";
-                    return Err(Diagnostic::new(message, line.place(at..next), "opened here")
+                    return Err(Diagnostic::new(message, line.source_span(at..next), "opened here")
                         .hint(format!("`{c}` is treated as `\"`; close it, or enclose it in ASCII quotes to use it as text")));
                 };
                 at = enclose(line, at..next, end);
@@ -146,7 +146,7 @@ fn straighten_quotes(line: &mut Line) -> Result<(), Diagnostic> {
 }
 
 /// Finds the first quote after `from` that ends a word.
-fn closing(text: &str, from: usize, quotes: &[char]) -> Option<Bytes> {
+fn closing(text: &str, from: usize, quotes: &[char]) -> Option<ByteSpan> {
     let mut found = text[from..].char_indices().filter(|(_, c)| quotes.contains(c));
     found.find_map(|(at, c)| {
         let end = from + at + c.len_utf8();
@@ -157,7 +157,7 @@ fn closing(text: &str, from: usize, quotes: &[char]) -> Option<Bytes> {
 
 /// Replaces a pair of typographic quotes with ASCII quotes, and returns the offset after the
 /// closing one.
-fn enclose(line: &mut Line, opening: Bytes, closing: Bytes) -> usize {
+fn enclose(line: &mut Line, opening: ByteSpan, closing: ByteSpan) -> usize {
     let inner = &line.text[opening.end..closing.start];
     let quotes: &[char] = if line.text[opening.clone()].starts_with(SINGLE_QUOTES) {
         &SINGLE_QUOTES
@@ -190,7 +190,7 @@ fn straighten_verb(line: &mut Line) {
 fn straighten_words(line: &mut Line) {
     let Ok(words) = line.words() else { return };
     let program = words.iter().position(|word| word.text == "redis-cli" && !word.quoted);
-    let mut changes: Vec<(Bytes, String)> = Vec::new();
+    let mut changes: Vec<(ByteSpan, String)> = Vec::new();
     let text = line.text.as_str();
     let mut change = |at: usize, word: &str, plain: String| {
         // Skip words with escapes, whose parsed text differs from the text in the line.
@@ -199,11 +199,11 @@ fn straighten_words(line: &mut Line) {
         }
     };
     if let Some(program) = program {
-        let behind = &words[program + 1..];
-        let texts: Vec<String> = behind.iter().map(|word| plain_option(&word.text)).collect();
+        let args = &words[program + 1..];
+        let texts: Vec<String> = args.iter().map(|word| plain_option(&word.text)).collect();
         let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-        for at in typed::option_places(&texts).into_iter().filter(|&at| !behind[at].quoted) {
-            change(behind[at].at, &behind[at].text, texts[at].to_owned());
+        for at in typed::option_places(&texts).into_iter().filter(|&at| !args[at].quoted) {
+            change(args[at].at, &args[at].text, texts[at].to_owned());
         }
     } else if from_verb(text).next().is_some_and(|verb| PLAIN.contains(&verb)) {
         for word in words.iter().filter(|word| !word.quoted) {
@@ -220,8 +220,8 @@ fn straighten_words(line: &mut Line) {
         }
     }
     // Apply the changes in reverse, so that earlier offsets stay valid.
-    for (place, plain) in changes.into_iter().rev() {
-        line.replace(place, &plain);
+    for (range, plain) in changes.into_iter().rev() {
+        line.replace(range, &plain);
     }
 }
 
@@ -248,11 +248,11 @@ mod tests {
     fn typed(text: &str) -> String {
         let source = Source::new("a.toml", format!("'''{text}'''"));
         let line = Line::new(text.to_owned(), 0..text.len() + 6, &source);
-        as_typed(line).map_or_else(|mistake| mistake.message, |line| line.text)
+        normalise_line(line).map_or_else(|error| error.message, |line| line.text)
     }
 
     #[test]
-    fn the_prompt_of_a_shell_is_left_out() {
+    fn shell_prompts_are_stripped() {
         for prompt in [
             "$ ",
             "  $  ",
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_mean_something_else_stays() {
+    fn ambiguous_lines_are_unchanged() {
         for line in [
             "# redis-cli -p 7000 ping",
             "> redis-cli",
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn dashes_quotes_and_arrows_are_plain_ones() {
+    fn dashes_quotes_and_arrows_are_normalised() {
         for (pasted, plain) in [
             ("redis-cli –p 7000 get a", "redis-cli -p 7000 get a"),
             (
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prompt_of_redis_cli_says_where_it_is() {
+    fn redis_cli_prompt_yields_its_address() {
         let at = |text| redis_prompt(text).and_then(|prompted| prompted.address);
         let address = |host: &str, port| Some((host.to_owned(), port));
         assert_eq!(at("127.0.0.1:7000> get key"), address("127.0.0.1", 7000));

@@ -36,7 +36,7 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
     cursor.keyword("every")?;
     let every = cursor.value("a duration", units::positive)?;
     cursor.keyword("for")?;
-    let lasts = cursor.value("a duration or a range", units::some_span_range)?;
+    let lasts = cursor.value("a duration or a range", units::nonzero_span_range)?;
     cursor.keyword("until")?;
     // The end time is always relative to the start of the run, so the `+` is optional.
     let read = |text: &str| units::duration(text.strip_prefix('+').unwrap_or(text));

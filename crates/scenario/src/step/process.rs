@@ -1,7 +1,7 @@
 //! Process steps, such as `start 7000 7001`, `kill 7002` and `pause 7001`.
 
 use crate::diagnostic::Diagnostic;
-use crate::step::{Step, sabotage, workload};
+use crate::step::{Step, faults, workload};
 use crate::words::{Cursor, Word, unknown};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
@@ -51,7 +51,7 @@ impl ProcessAction {
     /// Returns the duration to use if the step has no `for`. `None` means that the action is
     /// permanent.
     #[must_use]
-    pub fn usually_lasts(self) -> Option<Span> {
+    pub fn default_duration(self) -> Option<Span> {
         (self == ProcessAction::Reboot).then_some(REBOOT_TAKES)
     }
 
@@ -99,7 +99,7 @@ pub(super) fn restart(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diag
     }
     let node = cursor.node()?;
     cursor.keyword("at")?;
-    Ok(Step::RestartAt(node, sabotage::address_of(cursor, node)?))
+    Ok(Step::RestartAt(node, faults::address_of(cursor, node)?))
 }
 
 /// Parses a list of nodes, or `all`.
@@ -113,7 +113,7 @@ pub(super) fn nodes_or_all(cursor: &mut Cursor<'_>) -> Result<Vec<NodeNo>, Diagn
 /// Parses `power-off NODE…` or `power-off NODE before fsync`.
 pub(super) fn power_off(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {
     match cursor.ahead().get(1).map(|word| word.text.as_str()) {
-        Some("before" | "after" | "at") => sabotage::arm(cursor, DeathKind::PowerOff),
+        Some("before" | "after" | "at") => faults::arm(cursor, DeathKind::PowerOff),
         _ => parse(cursor, verb),
     }
 }

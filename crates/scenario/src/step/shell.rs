@@ -7,7 +7,7 @@
 
 use crate::diagnostic::Diagnostic;
 use crate::shell::{Filter, PROGRAMS, RefusedCommand};
-use crate::source::Bytes;
+use crate::source::ByteSpan;
 use crate::suggest;
 use crate::words::{Line, Word};
 
@@ -98,7 +98,7 @@ const FILES: &str =
     "use `cat 7000/redis.log | grep fail` to search a node's file, or `log 7000` to print its log";
 
 /// Returns a hint if `verb` is a shell command, a shell keyword or a variable assignment.
-pub(super) fn instead_of(verb: &str) -> Option<&'static str> {
+pub(super) fn hint_for(verb: &str) -> Option<&'static str> {
     let known = VERBS.iter().find(|(known, _)| *known == verb).map(|(_, hint)| *hint);
     known.or_else(|| {
         let (name, _) = verb.split_once('=')?;
@@ -114,7 +114,7 @@ pub(super) fn instead_of(verb: &str) -> Option<&'static str> {
 /// Fails if the line uses an unsupported shell feature.
 pub(super) fn read(line: &Line) -> Result<Pipeline, Diagnostic> {
     let (mut ends, mut end) = (Vec::new(), line.text.len());
-    for (at, sign) in signs(&line.text) {
+    for (at, sign) in operators(&line.text) {
         match sign {
             "|" if !line.text[at + 1..].trim().is_empty() => ends.push(at),
             // The rest of the line is a comment.
@@ -156,7 +156,7 @@ fn not_simulated(part: &Line, words: &[Word], refused: RefusedCommand) -> Diagno
 fn refused(line: &Line, at: usize, sign: &str) -> Diagnostic {
     let known = REFUSED.iter().find(|(known, ..)| *known == sign);
     let (_, label, hint) = known.copied().unwrap_or((sign, "not supported in a step", SEPARATE));
-    let span = line.place(place(&line.text, at, sign));
+    let span = line.source_span(sign_span(&line.text, at, sign));
     let name = if sign == "`" { "backticks".to_owned() } else { format!("`{sign}`") };
     let message = match sign {
         "|" => "missing program after the pipe".to_owned(),
@@ -166,18 +166,18 @@ fn refused(line: &Line, at: usize, sign: &str) -> Diagnostic {
 }
 
 /// Returns the range to underline: the operator, or the whole name of a variable.
-fn place(text: &str, at: usize, sign: &str) -> Bytes {
-    let behind = &text[at + sign.len()..];
+fn sign_span(text: &str, at: usize, sign: &str) -> ByteSpan {
+    let after = &text[at + sign.len()..];
     let length = match sign {
-        "$" => behind.find(|c: char| !(c.is_ascii_alphanumeric() || "_{}".contains(c))),
-        ">" => behind.find(|c| c != '>'),
+        "$" => after.find(|c: char| !(c.is_ascii_alphanumeric() || "_{}".contains(c))),
+        ">" => after.find(|c| c != '>'),
         _ => Some(0),
     };
-    at..at + sign.len() + length.unwrap_or(behind.len())
+    at..at + sign.len() + length.unwrap_or(after.len())
 }
 
 /// Returns the unquoted shell operators in a line, with their offsets.
-fn signs(text: &str) -> Vec<(usize, &'static str)> {
+fn operators(text: &str) -> Vec<(usize, &'static str)> {
     let mut found = Vec::new();
     let mut quote = None;
     let mut chars = text.char_indices().peekable();
@@ -190,7 +190,7 @@ fn signs(text: &str) -> Vec<(usize, &'static str)> {
             (None, '"' | '\'') => quote = Some(c),
             (None, _) if !c.is_ascii_punctuation() => {}
             (None, _) => {
-                let Some(sign) = sign(text, at) else { continue };
+                let Some(sign) = operator_at(text, at) else { continue };
                 found.push((at, sign));
                 for _ in 1..sign.len() {
                     chars.next();
@@ -202,24 +202,24 @@ fn signs(text: &str) -> Vec<(usize, &'static str)> {
 }
 
 /// Returns the shell operator at offset `at`, or `None` if the character is literal there.
-fn sign(text: &str, at: usize) -> Option<&'static str> {
+fn operator_at(text: &str, at: usize) -> Option<&'static str> {
     let (before, here) = text.split_at(at);
     let sign = ["#", "$(", "&&", "||", "|", ";", "&", ">", "<", "`", "$"];
     let sign = sign.into_iter().find(|sign| here.starts_with(sign))?;
-    let behind = &here[sign.len()..];
+    let after = &here[sign.len()..];
     let begins = before.is_empty() || before.ends_with(char::is_whitespace);
-    let ends = behind.is_empty() || behind.starts_with(char::is_whitespace);
+    let ends = after.is_empty() || after.starts_with(char::is_whitespace);
     let is_apart = match sign {
         "$(" => true,
-        "$" => behind.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_' || c == '{'),
-        "`" => begins || behind.contains('`'),
+        "$" => after.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_' || c == '{'),
+        "`" => begins || after.contains('`'),
         "#" => begins && ends,
         // Matches redirections such as `2>&1`, `&>file`, `>>file` and `nodes>nodes.txt`.
         ">" => {
             let is_numbered = [" 1", " 2", "&"].iter().any(|number| before.ends_with(number));
-            begins || ends || is_numbered || is_file(behind)
+            begins || ends || is_numbered || is_file(after)
         }
-        _ => begins || ends || is_program(behind),
+        _ => begins || ends || is_program(after),
     };
     is_apart.then_some(sign)
 }
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pipe_leads_to_programs() {
+    fn pipes_are_split_into_filters() {
         for (text, command, filters) in [
             ("redis-cli ping", "redis-cli ping", 0),
             ("redis-cli cluster nodes | grep master", "redis-cli cluster nodes ", 1),
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn signs_amid_words_and_in_quotes_are_text() {
+    fn operators_inside_words_and_quotes_are_literal() {
         for text in [
             "redis-cli set a|b c;d&e",
             "redis-cli set a>b 5$",
@@ -272,8 +272,8 @@ mod tests {
     }
 
     #[test]
-    fn what_only_a_shell_can_do_is_refused_where_it_stands() {
-        for (text, place) in [
+    fn unsupported_syntax_is_reported_at_its_span() {
+        for (text, span) in [
             ("redis-cli ping > a", 18..19),
             ("redis-cli ping >> a", 18..20),
             ("redis-cli ping >a", 18..19),
@@ -294,7 +294,7 @@ mod tests {
             ("redis-cli ping | grep -Z x", 25..27),
             ("redis-cli ping | grep x > y", 27..28),
         ] {
-            assert_eq!(read_text(text).map_err(|mistake| mistake.span), Err(place), "{text}");
+            assert_eq!(read_text(text).map_err(|error| error.span), Err(span), "{text}");
         }
     }
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::diagnostic::Diagnostic;
-use crate::step::{Command, Manner, ProcessAction, Step};
+use crate::step::{Command, CliRunMode, ProcessAction, Step};
 use crate::units;
 use crate::words::{Word, bad_value};
-use sim_engine::world::schedule::Ground;
+use sim_engine::world::schedule::NetworkBaseline;
 use sim_store::time::{Span, Time};
 
 /// The verbs that accept a generic `for DURATION` suffix. `flap` and `random` parse their own.
@@ -43,9 +43,9 @@ pub(super) fn lasts(words: &[Word]) -> Result<(&[Word], Option<Span>), Diagnosti
     let is_time = |word: &Word| matches!(word.text.as_str(), "at" | "after");
     let verb = words.chunks(2).find(|pair| !is_time(&pair[0])).map(|pair| pair[0].text.as_str());
     match words {
-        [before @ .., behind, time]
-            if behind.text == "for"
-                && !behind.quoted
+        [before @ .., keyword, time]
+            if keyword.text == "for"
+                && !keyword.quoted
                 && verb.is_some_and(|verb| FAULTS.contains(&verb)) =>
         {
             let lasts = units::positive(&time.text)
@@ -80,7 +80,7 @@ pub(super) fn check(
         | Step::Pattern(_)
         | Step::StartWorkload(_)
         | Step::Note(_) => Ok(()),
-        Step::Command(Command::RedisCli(cli)) if cli.manner != Manner::Background => Ok(()),
+        Step::Command(Command::RedisCli(cli)) if cli.manner != CliRunMode::Background => Ok(()),
         _ => {
             let message = "this step cannot be delayed with `after`";
             let label = "only faults, redis-cli, comments and `start workload` can be delayed";
@@ -91,13 +91,13 @@ pub(super) fn check(
 }
 
 fn can_be_undone(step: &Step, nodes: u32) -> bool {
-    let ground = Ground { begin: Time::ZERO, nodes, cut: BTreeSet::new() };
+    let baseline = NetworkBaseline { begin: Time::ZERO, nodes, cut: BTreeSet::new() };
     match step {
         Step::Process(action, _) => {
             !matches!(action, ProcessAction::Start | ProcessAction::Restart | ProcessAction::Resume)
         }
         Step::RestartAt(..) => true,
-        Step::Disturb(faults) => faults.iter().all(|fault| fault.undone(&ground).is_some()),
+        Step::Disturb(faults) => faults.iter().all(|fault| fault.undone(&baseline).is_some()),
         _ => false,
     }
 }

@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::num::NonZeroU32;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::files::DocumentFile;
+use crate::files::NodeFile;
 use crate::roster::Roster;
 use crate::shell::Filter;
-use crate::source::Bytes;
+use crate::source::ByteSpan;
 use crate::step::Step;
 use crate::suggest;
 use crate::units;
@@ -17,7 +17,7 @@ use sim_engine::network::NodeNo;
 use sim_node::clients::command;
 
 /// The port that redis-cli uses without `-p`.
-const USUAL_PORT: u16 = 6379;
+const DEFAULT_PORT: u16 = 6379;
 
 /// A command that runs in the simulated terminal.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub enum Command {
     /// Starts a node, as in `redis-server NODE/redis.conf`.
     Server(NodeNo),
     /// Prints a node's file, as in `cat NODE/FILE`.
-    Show(Document),
+    Show(ShownFile),
     /// A command that has no effect on the simulation, such as `cd` or `mkdir`.
     Nothing,
 }
@@ -42,14 +42,14 @@ pub struct RedisCli {
     pub words: Vec<String>,
     /// The lines of standard input.
     pub typed: Vec<TypedLine>,
-    pub manner: Manner,
+    pub manner: CliRunMode,
     /// The programs that the output is piped through. If empty, the output goes to the terminal.
     pub filters: Vec<Filter>,
 }
 
 /// The way in which a redis-cli step runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Manner {
+pub enum CliRunMode {
     /// Runs to completion.
     Whole,
     /// Is killed as soon as it has sent this many requests.
@@ -68,7 +68,7 @@ impl RedisCli {
     #[must_use]
     pub fn shown(&self) -> String {
         match self.manner {
-            Manner::Background => format!("{} &", self.line),
+            CliRunMode::Background => format!("{} &", self.line),
             _ => self.line.clone(),
         }
     }
@@ -97,8 +97,8 @@ impl RedisCli {
 
     /// Returns the port that redis-cli connects to.
     pub(crate) fn port(&self) -> u16 {
-        let said = client_options(&self.words).port.and_then(|at| self.words[at].parse().ok());
-        said.unwrap_or(USUAL_PORT)
+        let explicit = client_options(&self.words).port.and_then(|at| self.words[at].parse().ok());
+        explicit.unwrap_or(DEFAULT_PORT)
     }
 
     /// Returns the Redis command to send. It is empty for interactive sessions and `--cluster`.
@@ -127,14 +127,14 @@ impl RedisCli {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TypedLine {
     pub text: String,
-    pub span: Bytes,
+    pub span: ByteSpan,
 }
 
 /// A node's file that `cat` prints.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Document {
+pub struct ShownFile {
     pub node: NodeNo,
-    pub file: DocumentFile,
+    pub file: NodeFile,
     /// The path as written in the step.
     pub path: String,
     /// The programs that the contents are piped through.
@@ -143,7 +143,7 @@ pub struct Document {
 
 /// Attaches a pipeline to a command step. `pipes` is the offset in `line` at which the pipeline
 /// starts.
-pub(super) fn put_through(
+pub(super) fn attach_filters(
     step: &mut Step,
     line: &Line,
     pipes: usize,
@@ -151,12 +151,12 @@ pub(super) fn put_through(
 ) -> Result<(), Diagnostic> {
     let refuse = |why: &str| {
         let pipe = line.text.find('|').unwrap_or(0);
-        Err(Diagnostic::new("the output of this step cannot be piped", line.place(pipe..pipe + 1), why))
+        Err(Diagnostic::new("the output of this step cannot be piped", line.source_span(pipe..pipe + 1), why))
     };
     match step {
         _ if filters.is_empty() => Ok(()),
         Step::Command(Command::RedisCli(cli)) => {
-            if let Manner::Aborted(_) = cli.manner {
+            if let CliRunMode::Aborted(_) = cli.manner {
                 return refuse("an aborted redis-cli does not flush its buffered output");
             }
             let gap = line.text[..pipes].trim_end().len();
@@ -174,7 +174,7 @@ pub(super) fn put_through(
 
 /// Parses `redis-cli …`.
 pub(super) fn redis_cli(cursor: &mut Cursor<'_>, program: &Word) -> Result<Step, Diagnostic> {
-    run(cursor, program, Manner::Whole)
+    run(cursor, program, CliRunMode::Whole)
 }
 
 /// Parses `abort after REQUESTS: redis-cli --cluster …`.
@@ -182,7 +182,7 @@ pub(super) fn abort(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
     const EXAMPLE: &str = "the step looks like `abort after 12: redis-cli --cluster fix 127.0.0.1:7000`";
     const REQUESTS: &str = "a number of requests, followed by `:`";
     cursor.keyword("after")?;
-    let word = cursor.take(REQUESTS).map_err(|mistake| mistake.hint(EXAMPLE))?;
+    let word = cursor.take(REQUESTS).map_err(|diagnostic| diagnostic.hint(EXAMPLE))?;
     let number = word.text.strip_suffix(':').unwrap_or(&word.text);
     let count = units::count(number, 1, u64::from(u32::MAX));
     let digits = word.span.start..word.span.start + number.len();
@@ -192,25 +192,25 @@ pub(super) fn abort(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnosti
     };
     if number.len() == word.text.len() {
         let end = word.span.end;
-        let mistake = Diagnostic::new("missing colon", end..end, "expected `:`");
-        return Err(mistake.hint(EXAMPLE));
+        let diagnostic = Diagnostic::new("missing colon", end..end, "expected `:`");
+        return Err(diagnostic.hint(EXAMPLE));
     }
-    cluster_manager(cursor, Manner::Aborted(count))
+    cluster_manager(cursor, CliRunMode::Aborted(count))
 }
 
 /// Parses `in background: redis-cli …`.
 pub(super) fn background(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     const EXAMPLE: &str = "the step looks like `in background: redis-cli --cluster fix 127.0.0.1:7000` or `in \
         background: redis-cli -p 7000 blpop queue 0`";
-    cursor.keyword("background:").map_err(|mistake| mistake.hint(EXAMPLE))?;
+    cursor.keyword("background:").map_err(|error| error.hint(EXAMPLE))?;
     let program = cursor.keyword("redis-cli")?;
-    run(cursor, program, Manner::Background)
+    run(cursor, program, CliRunMode::Background)
 }
 
 /// Parses `beside 7000: redis-cli …`.
 pub(super) fn beside(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     const EXAMPLE: &str = "the step looks like `beside 7000: redis-cli -p 7003 get key`";
-    let word = cursor.take("a node, followed by `:`").map_err(|mistake| mistake.hint(EXAMPLE))?;
+    let word = cursor.take("a node, followed by `:`").map_err(|error| error.hint(EXAMPLE))?;
     let Some(name) = word.text.strip_suffix(':') else {
         let end = word.span.end;
         return Err(Diagnostic::new("missing colon", end..end, "expected `:`").hint(EXAMPLE));
@@ -218,11 +218,11 @@ pub(super) fn beside(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnost
     let span = word.span.start..word.span.end - 1;
     let beside = node(&Word { text: name.to_owned(), span, ..word.clone() }, cursor.roster())?;
     let program = cursor.keyword("redis-cli")?;
-    run(cursor, program, Manner::Beside(beside))
+    run(cursor, program, CliRunMode::Beside(beside))
 }
 
 /// Parses a redis-cli command line that must use `--cluster`.
-fn cluster_manager(cursor: &mut Cursor<'_>, manner: Manner) -> Result<Step, Diagnostic> {
+fn cluster_manager(cursor: &mut Cursor<'_>, manner: CliRunMode) -> Result<Step, Diagnostic> {
     let program = cursor.keyword("redis-cli")?;
     let span = program.span.clone();
     let step = run(cursor, program, manner)?;
@@ -235,7 +235,7 @@ fn cluster_manager(cursor: &mut Cursor<'_>, manner: Manner) -> Result<Step, Diag
     }
 }
 
-fn run(cursor: &mut Cursor<'_>, program: &Word, manner: Manner) -> Result<Step, Diagnostic> {
+fn run(cursor: &mut Cursor<'_>, program: &Word, manner: CliRunMode) -> Result<Step, Diagnostic> {
     let words = cursor.rest_words();
     check_mode(words)?;
     check_addresses(words, cursor.roster())?;
@@ -253,9 +253,9 @@ fn run(cursor: &mut Cursor<'_>, program: &Word, manner: Manner) -> Result<Step, 
 fn check_mode(words: &[Word]) -> Result<(), Diagnostic> {
     let texts: Vec<String> = words.iter().map(|word| word.text.clone()).collect();
     let Some(option) = unsimulated_mode(&texts) else { return Ok(()) };
-    let place = words.iter().find(|word| word.text == option).map(|word| word.span.clone());
+    let span = words.iter().find(|word| word.text == option).map(|word| word.span.clone());
     let label = "only commands and `--cluster` are supported";
-    Err(Diagnostic::new(format!("unsupported redis-cli mode `{option}`"), place.unwrap_or_default(), label))
+    Err(Diagnostic::new(format!("unsupported redis-cli mode `{option}`"), span.unwrap_or_default(), label))
 }
 
 /// Rejects ports and addresses that no node ever has, since they are almost certainly typos.
@@ -268,11 +268,11 @@ fn check_addresses(words: &[Word], roster: &Roster) -> Result<(), Diagnostic> {
             return Err(no_such_address(word, roster));
         }
     }
-    let is_strange = |word: &&Word| {
+    let is_unknown = |word: &&Word| {
         let address = word.text.parse::<SocketAddr>();
         address.is_ok_and(|address| !roster.addresses().any(|known| known == address))
     };
-    match words.iter().find(is_strange).filter(|_| texts.contains(&"--cluster")) {
+    match words.iter().find(is_unknown).filter(|_| texts.contains(&"--cluster")) {
         Some(word) => Err(no_such_address(word, roster)),
         None => Ok(()),
     }
@@ -298,7 +298,7 @@ fn check_command(words: &[Word]) -> Result<(), Diagnostic> {
 ///
 /// # Errors
 /// Fails for commands that keep the connection open, and for commands that are not modelled.
-pub(crate) fn check_name(name: &str, span: Bytes) -> Result<(), Diagnostic> {
+pub(crate) fn check_name(name: &str, span: ByteSpan) -> Result<(), Diagnostic> {
     if !is_simulated(name) {
         let message = format!("`{name}` is not supported in a redis-cli step");
         return Err(Diagnostic::new(message, span, "redis-cli would never return")
@@ -312,7 +312,7 @@ pub(crate) fn check_name(name: &str, span: Bytes) -> Result<(), Diagnostic> {
 }
 
 /// Returns the error for a Redis command that the simulator does not model.
-pub(crate) fn not_modelled(name: &str, span: Bytes) -> Diagnostic {
+pub(crate) fn not_modelled(name: &str, span: ByteSpan) -> Diagnostic {
     let label = "a simulated node would reply with an error";
     Diagnostic::new(format!("`{name}` is not modelled"), span, label)
 }
@@ -385,7 +385,7 @@ pub(super) fn redis_server(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Di
         return Ok(Step::Command(Command::Version));
     }
     match path(word, cursor.roster())? {
-        (node, DocumentFile::Config) => Ok(Step::Command(Command::Server(node))),
+        (node, NodeFile::Config) => Ok(Step::Command(Command::Server(node))),
         _ => {
             let message = format!("`{}` is not a config file", word.text);
             Err(Diagnostic::new(message, word.span.clone(), "expected `NODE/redis.conf`"))
@@ -401,12 +401,12 @@ pub(super) fn show_file(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagn
         return Err(Diagnostic::new(message, word.span.clone(), "`cat` only accepts a file name"));
     }
     let (node, file) = path(word, cursor.roster())?;
-    let document = Document { node, file, path: word.text.clone(), filters: Vec::new() };
+    let document = ShownFile { node, file, path: word.text.clone(), filters: Vec::new() };
     Ok(Step::Command(Command::Show(document)))
 }
 
 /// Parses `mkdir …` or `cd …`, which have no effect.
-pub(super) fn nothing(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+pub(super) fn no_op(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let words = cursor.rest_words();
     let begins = |pair: &&[Word]| pair[0].text == "&&" || pair[0].text.ends_with(';');
     let next = words.windows(2).filter(begins).map(|pair| &pair[1]);
@@ -421,7 +421,7 @@ pub(super) fn nothing(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnos
 }
 
 /// Resolves a path to a node and one of its files.
-fn path(word: &Word, roster: &Roster) -> Result<(NodeNo, DocumentFile), Diagnostic> {
+fn path(word: &Word, roster: &Roster) -> Result<(NodeNo, NodeFile), Diagnostic> {
     if !word.quoted && word.text.contains(['*', '?', '[']) {
         let message = format!("unsupported shell syntax: `{}`", word.text);
         let label = "globs are not supported";

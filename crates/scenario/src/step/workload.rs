@@ -22,7 +22,7 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagno
 
 /// An assertion on a workload counter, such as `lost = 0` or `kept = acknowledged`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct WorkloadQuestion {
+pub struct WorkloadAssertion {
     pub figure: Figure,
     pub comparison: Comparison,
     pub operand: Operand,
@@ -48,5 +48,5 @@ pub(super) fn expect(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     } else {
         Operand::Number(cursor.value(OPERAND, |text| units::count(text, 0, u64::MAX))?)
     };
-    Ok(Step::ExpectWorkload(name, WorkloadQuestion { figure, comparison, operand }))
+    Ok(Step::ExpectWorkload(name, WorkloadAssertion { figure, comparison, operand }))
 }

@@ -7,21 +7,21 @@ const NUMBER: &str = "{n}";
 
 /// An argument of a repeated command, which may contain `{n}`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Counted {
+pub struct ArgTemplate {
     /// The literal text between the `{n}` placeholders.
     parts: Vec<String>,
 }
 
-impl Counted {
+impl ArgTemplate {
     /// Creates an argument without placeholders.
     #[must_use]
-    pub fn plain(text: String) -> Counted {
-        Counted { parts: vec![text] }
+    pub fn plain(text: String) -> ArgTemplate {
+        ArgTemplate { parts: vec![text] }
     }
 
     /// Creates an argument in which each unescaped `{n}` is a placeholder.
     #[must_use]
-    pub fn new(word: &Word) -> Counted {
+    pub fn new(word: &Word) -> ArgTemplate {
         let mut parts = Vec::new();
         let mut begin = 0;
         for (at, _) in word.text.match_indices(NUMBER) {
@@ -31,7 +31,7 @@ impl Counted {
             }
         }
         parts.push(word.text[begin..].to_owned());
-        Counted { parts }
+        ArgTemplate { parts }
     }
 
     /// Returns the argument's text and the offsets of its active `{n}` placeholders.
@@ -60,12 +60,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_stands_where_braces_were_not_doubled() {
+    fn only_unescaped_counters_expand() {
         let text = "{n}:{n}{n}{m}".to_owned();
         let mut word = Word { text, span: 0..0, at: 0, quoted: true, meant: vec![4] };
-        assert_eq!(Counted::new(&word).at(7), "7:{n}7{m}");
+        assert_eq!(ArgTemplate::new(&word).at(7), "7:{n}7{m}");
         word.meant.clear();
-        assert_eq!(Counted::new(&word).at(12), "12:1212{m}");
-        assert_eq!(Counted::plain(word.text).at(7), "{n}:{n}{n}{m}");
+        assert_eq!(ArgTemplate::new(&word).at(12), "12:1212{m}");
+        assert_eq!(ArgTemplate::plain(word.text).at(7), "{n}:{n}{n}{m}");
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::roster::{GroupKind, Roster};
-use crate::source::Bytes;
+use crate::source::ByteSpan;
 use crate::suggest;
 use crate::words::{Cursor, Word, node};
 use sim_engine::network::NodeNo;
@@ -17,7 +17,7 @@ impl Cursor<'_> {
         while self.peek().is_some_and(|word| !stops.contains(&word.text.as_str())) {
             self.take_if("and");
             let more = self.node_or_group()?;
-            self.refuse_twice(&nodes, &more)?;
+            self.reject_duplicates(&nodes, &more)?;
             nodes.extend(more);
         }
         Ok(nodes.into_iter().map(|(node, _)| node).collect())
@@ -28,7 +28,7 @@ impl Cursor<'_> {
     ///
     /// # Errors
     /// Fails if a node, zone or host is unknown.
-    pub fn node_or_group(&mut self) -> Result<Vec<(NodeNo, Bytes)>, Diagnostic> {
+    pub fn node_or_group(&mut self) -> Result<Vec<(NodeNo, ByteSpan)>, Diagnostic> {
         let kind = GroupKind::ALL.iter().find(|(word, _)| self.take_if(word).is_some());
         let Some(&(_, kind)) = kind else {
             return self.comma_separated();
@@ -41,19 +41,19 @@ impl Cursor<'_> {
                 return Err(no_group(kind, &name, self.roster));
             }
             let group: Vec<_> = group.iter().map(|&node| (node, name.span.clone())).collect();
-            self.refuse_twice(&nodes, &group)?;
+            self.reject_duplicates(&nodes, &group)?;
             nodes.extend(group);
         }
         self.take_if(",");
         Ok(nodes)
     }
 
-    fn comma_separated(&mut self) -> Result<Vec<(NodeNo, Bytes)>, Diagnostic> {
+    fn comma_separated(&mut self) -> Result<Vec<(NodeNo, ByteSpan)>, Diagnostic> {
         let word = self.take("a node, such as `7000`")?;
         let mut nodes = Vec::new();
         for name in split_at_commas(word) {
             let named = (node(&name, self.roster)?, name.span);
-            self.refuse_twice(&nodes, std::slice::from_ref(&named))?;
+            self.reject_duplicates(&nodes, std::slice::from_ref(&named))?;
             nodes.push(named);
         }
         self.take_if(",");
@@ -91,10 +91,10 @@ impl Cursor<'_> {
     ///
     /// # Errors
     /// Fails at the first duplicate.
-    pub fn refuse_twice(
+    pub fn reject_duplicates(
         &self,
-        before: &[(NodeNo, Bytes)],
-        now: &[(NodeNo, Bytes)],
+        before: &[(NodeNo, ByteSpan)],
+        now: &[(NodeNo, ByteSpan)],
     ) -> Result<(), Diagnostic> {
         for (node, again) in now.iter().filter(|_| !self.is_example()) {
             if let Some((_, first)) = before.iter().find(|(other, _)| other == node) {

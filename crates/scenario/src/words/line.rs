@@ -4,7 +4,7 @@ use std::iter::Peekable;
 use std::str::CharIndices;
 
 use crate::diagnostic::Diagnostic;
-use crate::source::{Bytes, Source};
+use crate::source::{ByteSpan, Source};
 use crate::template::Expanded;
 
 /// The text of a step, with the source position of each byte.
@@ -13,11 +13,11 @@ pub struct Line {
     /// The text, with TOML escapes resolved.
     pub text: String,
     /// The span of the TOML string, including its quotes.
-    pub span: Bytes,
+    pub span: ByteSpan,
     /// The source offset of each byte of `text`, plus one entry for its end.
-    places: Vec<usize>,
+    offsets: Vec<usize>,
     /// The offsets in `text` of literal opening braces.
-    meant: Vec<usize>,
+    literal_braces: Vec<usize>,
     /// Whether placeholders were replaced with sample values for validation.
     pub(super) is_example: bool,
 }
@@ -27,7 +27,7 @@ pub struct Line {
 pub struct Word {
     /// The word without its shell quotes.
     pub text: String,
-    pub span: Bytes,
+    pub span: ByteSpan,
     /// The offset of the word in its line's text.
     pub at: usize,
     /// Whether any part of the word was quoted.
@@ -40,67 +40,67 @@ pub struct Word {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Escapes {
     /// As in redis-cli, where `\n` is a newline.
-    AsTyped,
+    RedisCli,
     /// As in a POSIX shell, where a backslash only escapes special characters.
-    OfAShell,
+    Shell,
 }
 
 impl Line {
     /// Creates a line from the TOML string at `span`.
     #[must_use]
-    pub fn new(text: String, span: Bytes, source: &Source) -> Line {
+    pub fn new(text: String, span: ByteSpan, source: &Source) -> Line {
         let places = places(&text, source.text(&span), span.start);
         // If the text cannot be mapped to the source, every word points at the whole string.
         let places = places.unwrap_or_else(|| vec![span.start; text.len() + 1]);
-        Line { text, span, places, meant: Vec::new(), is_example: false }
+        Line { text, span, offsets: places, literal_braces: Vec::new(), is_example: false }
     }
 
     /// Creates a line from the TOML string at `span`, after its placeholders have been expanded.
     #[must_use]
-    pub fn expanded(expanded: Expanded, span: Bytes, source: &Source) -> Line {
+    pub fn expanded(expanded: Expanded, span: ByteSpan, source: &Source) -> Line {
         let Expanded { text, meant } = expanded;
-        Line { meant, ..Line::new(text, span, source) }
+        Line { literal_braces: meant, ..Line::new(text, span, source) }
     }
 
     /// Like [`Line::expanded`], for placeholders that were replaced with sample values. Different
     /// placeholders may then name the same node.
     #[must_use]
-    pub fn example(expanded: Expanded, span: Bytes, source: &Source) -> Line {
+    pub fn example(expanded: Expanded, span: ByteSpan, source: &Source) -> Line {
         Line { is_example: true, ..Line::expanded(expanded, span, source) }
     }
 
     /// Maps a range of the text to its source span.
     #[must_use]
-    pub fn place(&self, range: Bytes) -> Bytes {
-        let (start, end) = (self.places[range.start], self.places[range.end]);
+    pub fn source_span(&self, range: ByteSpan) -> ByteSpan {
+        let (start, end) = (self.offsets[range.start], self.offsets[range.end]);
         if start >= end && !range.is_empty() { self.span.clone() } else { start..end }
     }
 
     /// Returns the source span of the whole text.
     #[must_use]
-    pub fn whole(&self) -> Bytes {
-        self.place(0..self.text.len())
+    pub fn whole(&self) -> ByteSpan {
+        self.source_span(0..self.text.len())
     }
 
     /// Replaces a range of the text. The new text maps to the source position at which the range
     /// started.
-    pub fn replace(&mut self, range: Bytes, with: &str) {
-        let place = self.places[range.start];
-        self.places.splice(range.clone(), std::iter::repeat_n(place, with.len()));
+    pub fn replace(&mut self, range: ByteSpan, with: &str) {
+        let offset = self.offsets[range.start];
+        self.offsets.splice(range.clone(), std::iter::repeat_n(offset, with.len()));
         let by = |at: usize| if at < range.end { at } else { at - range.len() + with.len() };
-        self.meant = self.meant.iter().map(|&at| by(at)).collect();
+        self.literal_braces = self.literal_braces.iter().map(|&at| by(at)).collect();
         self.text.replace_range(range, with);
     }
 
     /// Returns a range of the line as a new line.
     #[must_use]
-    pub fn part(&self, range: Bytes) -> Line {
-        let meant = self.meant.iter().filter(|at| range.contains(at)).map(|at| at - range.start);
+    pub fn part(&self, range: ByteSpan) -> Line {
+        let meant = self.literal_braces.iter().filter(|at| range.contains(at)).map(|at| at - range.start);
         Line {
             text: self.text[range.clone()].to_owned(),
-            span: self.place(range.clone()),
-            places: self.places[range.start..=range.end].to_vec(),
-            meant: meant.collect(),
+            span: self.source_span(range.clone()),
+            offsets: self.offsets[range.start..=range.end].to_vec(),
+            literal_braces: meant.collect(),
             is_example: self.is_example,
         }
     }
@@ -117,10 +117,10 @@ impl Line {
         parts.reduce(|mut line, part| {
             let end = line.text.len();
             line.replace(end..end, separator);
-            line.meant.extend(part.meant.iter().map(|at| at + line.text.len()));
+            line.literal_braces.extend(part.literal_braces.iter().map(|at| at + line.text.len()));
             line.text.push_str(&part.text);
-            line.places.pop();
-            line.places.extend(part.places);
+            line.offsets.pop();
+            line.offsets.extend(part.offsets);
             line
         })
     }
@@ -128,8 +128,8 @@ impl Line {
     /// Gives a rewritten version of this line the span of the original.
     pub(crate) fn reworded(&self, wording: Option<Line>) -> Line {
         let mut line = wording.unwrap_or_else(|| self.part(0..0));
-        line.places[0] = self.places[0];
-        line.places[line.text.len()] = self.places[self.text.len()];
+        line.offsets[0] = self.offsets[0];
+        line.offsets[line.text.len()] = self.offsets[self.text.len()];
         Line { span: self.span.clone(), ..line }
     }
 
@@ -139,7 +139,7 @@ impl Line {
     /// # Errors
     /// Fails if a quote is not closed.
     pub fn words(&self) -> Result<Vec<Word>, Diagnostic> {
-        self.cut(Escapes::AsTyped)
+        self.split(Escapes::RedisCli)
     }
 
     /// Like [`Line::words`], but with a shell's escaping rules, so `"a\|b"` keeps its backslash.
@@ -147,10 +147,10 @@ impl Line {
     /// # Errors
     /// Fails if a quote is not closed.
     pub fn shell_words(&self) -> Result<Vec<Word>, Diagnostic> {
-        self.cut(Escapes::OfAShell)
+        self.split(Escapes::Shell)
     }
 
-    fn cut(&self, escapes: Escapes) -> Result<Vec<Word>, Diagnostic> {
+    fn split(&self, escapes: Escapes) -> Result<Vec<Word>, Diagnostic> {
         let mut words: Vec<Word> = Vec::new();
         let mut current: Option<Word> = None;
         let mut chars = self.text.char_indices().peekable();
@@ -170,7 +170,7 @@ impl Line {
                 '"' | '\'' => {
                     word.quoted = true;
                     if !self.unquote(c, escapes, &mut chars, word) {
-                        let span = self.place(at..self.text.len());
+                        let span = self.source_span(at..self.text.len());
                         return Err(Diagnostic::new(
                             "unclosed quote",
                             span,
@@ -187,7 +187,7 @@ impl Line {
     }
 
     fn end_word(&self, word: Word, end: usize) -> Word {
-        Word { span: self.place(word.at..end), ..word }
+        Word { span: self.source_span(word.at..end), ..word }
     }
 
     /// Consumes characters up to the closing quote. Returns false if there is none.
@@ -201,7 +201,7 @@ impl Line {
         while let Some((at, c)) = chars.next() {
             match c {
                 c if c == quote => return true,
-                '\\' if quote == '"' && escapes == Escapes::OfAShell => {
+                '\\' if quote == '"' && escapes == Escapes::Shell => {
                     let escaped = chars.next_if(|(_, c)| matches!(c, '$' | '`' | '"' | '\\'));
                     word.text.push(escaped.map_or('\\', |(_, c)| c));
                 }
@@ -220,7 +220,7 @@ impl Line {
 
     /// Appends a character to `word`, tracking literal braces.
     fn push(&self, word: &mut Word, at: usize, letter: char) {
-        if self.meant.contains(&at) {
+        if self.literal_braces.contains(&at) {
             word.meant.push(word.text.len());
         }
         word.text.push(letter);
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_cut_as_a_shell_does() {
+    fn words_are_split_like_a_shell() {
         assert_eq!(words("'a  b\tc'").0, ["a", "b", "c"]);
         assert_eq!(words(r#"'set k "a b" e"x"f'"#).0, ["set", "k", "a b", "exf"]);
         assert_eq!(words(r#""'a \\b' a\\ b""#).0, [r"a \b", "a b"]);
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn every_word_knows_its_place_in_the_file() {
+    fn words_have_source_spans() {
         assert_eq!(words("'kill 7000'").1, ["kill", "7000"]);
         assert_eq!(words(r#""say \"ü b\" c""#).1, ["say", r#"\"ü b\""#, "c"]);
         assert_eq!(words("\"\"\"\nkill 7000\"\"\"").1, ["kill", "7000"]);
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_string_that_cannot_be_mapped_points_at_itself_as_a_whole() {
+    fn unmappable_string_uses_its_whole_span() {
         let raw = "\"\"\"a \\\n  b\"\"\"";
         let (text, places) = words(raw);
         assert_eq!(text, ["a", "b"]);

@@ -28,7 +28,7 @@ pub fn expand(words: &[Word]) -> Result<Vec<Word>, Diagnostic> {
 
 /// Parses `{LOW..HIGH}` or `{LOW..HIGH..STEP}`.
 fn range(word: &Word) -> Result<Option<(u16, u16, usize)>, Diagnostic> {
-    let Some(inner) = looks_like(word).filter(|_| !word.quoted) else { return Ok(None) };
+    let Some(inner) = find_range(word).filter(|_| !word.quoted) else { return Ok(None) };
     let wrong = |label: String| {
         let message = format!("invalid range `{{{inner}}}`");
         Err(Diagnostic::new(message, word.span.clone(), label).hint(EXAMPLES))
@@ -49,7 +49,7 @@ fn range(word: &Word) -> Result<Option<(u16, u16, usize)>, Diagnostic> {
 }
 
 /// Returns the contents of the first pair of braces that has the syntax of a range.
-fn looks_like(word: &Word) -> Option<&str> {
+fn find_range(word: &Word) -> Option<&str> {
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let opens = word.text.match_indices('{').filter(|(at, _)| !word.meant.contains(at));
     let insides = opens.filter_map(|(at, _)| Some(word.text[at + 1..].split_once('}')?.0));
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_in_braces_are_numbers_unless_they_are_quoted() {
+    fn unquoted_ranges_expand() {
         let numbers = ["addslots", "3", "4", "5", "0", "5", "10"].map(str::to_owned);
         assert_eq!(expanded("addslots {3..5} {0..10..5}"), Ok(numbers.into()));
         let same = r#""{3..5}" {06S}k {a..b} {1..} {..} k{1.2}"#;
@@ -85,15 +85,15 @@ mod tests {
     }
 
     #[test]
-    fn doubled_braces_are_no_range() {
+    fn doubled_braces_do_not_expand() {
         let words = |text| expanded(text).map(|words| words.join(" "));
         assert_eq!(words("set {{0..3}} {{9..0}}x {1..2}"), Ok("set {0..3} {9..0}x 1 2".to_owned()));
         assert!(words("set {{0..3}}{1..2}").unwrap_err().contains("a separate word"));
     }
 
     #[test]
-    fn a_range_without_numbers_is_a_mistake_and_not_a_word() {
-        for (text, mistake) in [
+    fn invalid_ranges_are_errors() {
+        for (text, message) in [
             ("{5..3}", "{5..3}: the start is greater than the end (3)"),
             ("{9..0..2}", "{9..0..2}: the start is greater than the end (0)"),
             ("{1..2..0}", "{1..2..0}: the step must not be 0"),
@@ -101,7 +101,7 @@ mod tests {
             ("{0..16384}", "{0..16384}: the maximum is 16383"),
             ("get key{1..3}", "key{1..3}: a range must be a separate word"),
         ] {
-            assert_eq!(expanded(text), Err(mistake.to_owned()));
+            assert_eq!(expanded(text), Err(message.to_owned()));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! BITFIELD and BITFIELD_RO.
 
-use crate::commands::bits::{SKIPS_UNCHANGED_BITS, bit, offset, reaching, set_bit};
+use crate::commands::bits::{SKIPS_UNCHANGED_BITS, bit, offset, grow_to_bit, set_bit};
 use crate::commands::{CommandError, CommandResult, Db, string};
 use crate::resp3::Reply;
 use crate::text::number;
@@ -52,8 +52,8 @@ impl Bitfield {
     }
 
     fn set(self, bytes: &mut [u8], number: i128) {
-        for place in 0..self.width {
-            set_bit(bytes, self.at + place as usize, number >> (self.width - 1 - place) & 1 == 1);
+        for bit in 0..self.width {
+            set_bit(bytes, self.at + bit as usize, number >> (self.width - 1 - bit) & 1 == 1);
         }
     }
 
@@ -89,7 +89,7 @@ fn parse(db: &Db<'_>) -> Result<Vec<(Bitfield, FieldAction)>, CommandError> {
     while at < db.args.len() {
         let left = db.args.len() - at - 1;
         if db.is(at, "overflow") && left >= 1 {
-            overflow = match db.word(at + 1).to_ascii_lowercase().as_slice() {
+            overflow = match db.arg(at + 1).to_ascii_lowercase().as_slice() {
                 b"wrap" => Overflow::Wrap,
                 b"sat" => Overflow::Saturate,
                 b"fail" => Overflow::Fail,
@@ -104,7 +104,7 @@ fn parse(db: &Db<'_>) -> Result<Vec<(Bitfield, FieldAction)>, CommandError> {
         if !(is_get || is_set || is_increment) {
             return Err(CommandError::SYNTAX);
         }
-        let field = Bitfield::parse(db.word(at + 1), db.word(at + 2))?;
+        let field = Bitfield::parse(db.arg(at + 1), db.arg(at + 2))?;
         actions.push(match is_get {
             true => (field, FieldAction::Get),
             false if is_set => (field, FieldAction::Set(db.integer(at + 3)?, overflow)),
@@ -132,7 +132,7 @@ fn act(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, bool) 
     (Reply::Int(if shows_old { before } else { after } as i64), before != after)
 }
 
-fn carry_out(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandResult {
+fn execute(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandResult {
     let key = db.key(1);
     let last_written = actions.iter().filter_map(|(field, action)| field.last_written(*action));
     let Some(last_written) = last_written.max() else {
@@ -141,7 +141,7 @@ fn carry_out(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandRes
         return Ok(Reply::Array(shown.collect()));
     };
     let always_counts = !SKIPS_UNCHANGED_BITS.is_in(db.release);
-    let (bytes, was_long) = reaching(db, key, last_written)?;
+    let (bytes, was_long) = grow_to_bit(db, key, last_written)?;
     let counts = always_counts || !was_long;
     let (replies, changes): (Vec<Reply>, Vec<bool>) =
         actions.iter().map(|(field, action)| act(bytes, *field, *action)).unzip();
@@ -153,7 +153,7 @@ fn carry_out(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandRes
 /// Implements BITFIELD.
 pub fn bitfield(db: &mut Db<'_>) -> CommandResult {
     let actions = parse(db)?;
-    carry_out(db, &actions)
+    execute(db, &actions)
 }
 
 /// Implements `BITFIELD_RO key [GET type offset] …`.
@@ -162,5 +162,5 @@ pub fn bitfield_ro(db: &mut Db<'_>) -> CommandResult {
     if actions.iter().any(|(field, action)| field.last_written(*action).is_some()) {
         return Err(CommandError::fixed("ERR BITFIELD_RO only supports the GET subcommand"));
     }
-    carry_out(db, &actions)
+    execute(db, &actions)
 }

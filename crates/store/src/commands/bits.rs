@@ -44,7 +44,7 @@ pub(super) fn set_bit(bytes: &mut [u8], at: usize, on: bool) {
 
 /// Returns the key's string, zero-padded to include `last_bit`, and whether it was already long
 /// enough.
-pub(super) fn reaching<'c>(
+pub(super) fn grow_to_bit<'c>(
     db: &'c mut Db<'_>,
     key: Key<'_>,
     last_bit: usize,
@@ -65,13 +65,13 @@ pub(super) fn reaching<'c>(
 
 /// Implements `SETBIT key offset value`.
 pub fn setbit(db: &mut Db<'_>) -> CommandResult {
-    let (key, at) = (db.key(1), offset(db.word(2), None)?);
-    let on = match integer(db.word(3)) {
+    let (key, at) = (db.key(1), offset(db.arg(2), None)?);
+    let on = match integer(db.arg(3)) {
         Ok(on @ 0..=1) => on == 1,
         _ => return Err(CommandError::fixed("ERR bit is not an integer or out of range")),
     };
     let always_counts = !SKIPS_UNCHANGED_BITS.is_in(db.release);
-    let (bytes, was_long) = reaching(db, key, at)?;
+    let (bytes, was_long) = grow_to_bit(db, key, at)?;
     let before = bit(bytes, at);
     set_bit(bytes, at, on);
     if always_counts || before != on || !was_long {
@@ -82,7 +82,7 @@ pub fn setbit(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `GETBIT key offset`.
 pub fn getbit(db: &mut Db<'_>) -> CommandResult {
-    let (key, at) = (db.key(1), offset(db.word(2), None)?);
+    let (key, at) = (db.key(1), offset(db.arg(2), None)?);
     Ok(Reply::Int(i64::from(read(db, key)?.is_some_and(|bytes| bit(bytes, at)))))
 }
 
@@ -112,7 +112,7 @@ impl BitRange {
     }
 
     /// Resolves the range to bit offsets in a string of the given length.
-    fn places(self, bytes: usize) -> std::ops::Range<usize> {
+    fn bit_offsets(self, bytes: usize) -> std::ops::Range<usize> {
         let unit = if self.in_bits { 1 } else { 8 };
         let len = (bytes * 8 / unit) as i64;
         let from_end = |index: i64| if index < 0 { (len + index).max(0) } else { index };
@@ -127,12 +127,12 @@ impl BitRange {
 }
 
 /// Counts the set bits in a range.
-fn ones(bytes: &[u8], places: std::ops::Range<usize>) -> u32 {
-    let whole = places.start.next_multiple_of(8)..places.end / 8 * 8;
+fn ones(bytes: &[u8], range: std::ops::Range<usize>) -> u32 {
+    let whole = range.start.next_multiple_of(8)..range.end / 8 * 8;
     if whole.start >= whole.end {
-        return places.filter(|at| bit(bytes, *at)).count() as u32;
+        return range.filter(|at| bit(bytes, *at)).count() as u32;
     }
-    let edges = (places.start..whole.start).chain(whole.end..places.end);
+    let edges = (range.start..whole.start).chain(whole.end..range.end);
     let inner = bytes[whole.start / 8..whole.end / 8].iter().map(|byte| byte.count_ones());
     inner.sum::<u32>() + edges.filter(|at| bit(bytes, *at)).count() as u32
 }
@@ -148,7 +148,7 @@ pub fn bitcount(db: &mut Db<'_>) -> CommandResult {
         range()?;
     }
     let Some(bytes) = read(db, key)? else { return Ok(Reply::Int(0)) };
-    Ok(Reply::Int(ones(bytes, range()?.places(bytes.len())).into()))
+    Ok(Reply::Int(ones(bytes, range()?.bit_offsets(bytes.len())).into()))
 }
 
 /// Implements `BITPOS key bit [start [end [BYTE|BIT]]]`.
@@ -163,11 +163,11 @@ pub fn bitpos(db: &mut Db<'_>) -> CommandResult {
     }
     let Some(bytes) = read(db, key)? else { return Ok(Reply::Int(if wanted { -1 } else { 0 })) };
     let range = BitRange::parse(words, release)?;
-    let places = range.places(bytes.len());
-    let boring = if wanted { 0 } else { 0xff };
-    let mut at = places.start;
-    while at < places.end {
-        if at % 8 == 0 && bytes[at / 8] == boring {
+    let offsets = range.bit_offsets(bytes.len());
+    let skip_byte = if wanted { 0 } else { 0xff };
+    let mut at = offsets.start;
+    while at < offsets.end {
+        if at % 8 == 0 && bytes[at / 8] == skip_byte {
             at += 8;
         } else if bit(bytes, at) == wanted {
             return Ok(Reply::Int(at as i64));
@@ -176,8 +176,8 @@ pub fn bitpos(db: &mut Db<'_>) -> CommandResult {
         }
     }
     // Without an explicit end, the string is treated as padded with zeros on the right.
-    let goes_on = !wanted && range.end.is_none() && !places.is_empty();
-    Ok(Reply::Int(if goes_on { places.end as i64 } else { -1 }))
+    let is_zero_padded = !wanted && range.end.is_none() && !offsets.is_empty();
+    Ok(Reply::Int(if is_zero_padded { offsets.end as i64 } else { -1 }))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -213,7 +213,7 @@ impl BitOperation {
     }
 
     /// Computes one byte of the result.
-    fn of(self, first: u8, others: impl Iterator<Item = u8>) -> u8 {
+    fn apply(self, first: u8, others: impl Iterator<Item = u8>) -> u8 {
         match self {
             BitOperation::And => others.fold(first, |all, byte| all & byte),
             BitOperation::Or => others.fold(first, |all, byte| all | byte),
@@ -233,7 +233,7 @@ impl BitOperation {
 
 /// Implements `BITOP operation destination key [key …]`.
 pub fn bitop(db: &mut Db<'_>) -> CommandResult {
-    let operation = BitOperation::parse(db.word(1), db.release)?;
+    let operation = BitOperation::parse(db.arg(1), db.release)?;
     let (target, keys) = (db.key(2), &db.args[3..]);
     if operation == BitOperation::Not && keys.len() > 1 {
         return Err(CommandError::fixed("ERR BITOP NOT must be called with a single source key."));
@@ -242,7 +242,7 @@ pub fn bitop(db: &mut Db<'_>) -> CommandResult {
     if needs_two.contains(&operation) && keys.len() < 2 {
         return Err(CommandError::err(format_args!(
             "BITOP {} must be called with at least two source keys.",
-            String::from_utf8_lossy(db.word(1)).to_uppercase()
+            String::from_utf8_lossy(db.arg(1)).to_uppercase()
         )));
     }
     let mut strings = Vec::new();
@@ -256,7 +256,7 @@ pub fn bitop(db: &mut Db<'_>) -> CommandResult {
     }
     let byte = |string: &Vec<u8>, at: usize| string.get(at).copied().unwrap_or(0);
     let result = (0..len).map(|at| {
-        operation.of(byte(&strings[0], at), strings[1..].iter().map(|string| byte(string, at)))
+        operation.apply(byte(&strings[0], at), strings[1..].iter().map(|string| byte(string, at)))
     });
     db.reserve_string(&target, len)?;
     db.put_string(target, &result.collect::<Vec<u8>>());

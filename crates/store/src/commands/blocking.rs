@@ -22,14 +22,14 @@ pub enum BlockingOutcome {
 /// The data that a blocked client waits for.
 #[derive(Debug)]
 pub enum KeyWait {
-    List(Popping),
-    SortedSet(ScorePopping),
-    Stream(Reading),
+    List(ListPop),
+    SortedSet(SortedSetPop),
+    Stream(StreamReadRequest),
 }
 
 /// A blocked XREAD or XREADGROUP.
 #[derive(Debug, Clone)]
-pub struct Reading {
+pub struct StreamReadRequest {
     /// The deadline, or `None` to block forever.
     pub until: Option<Millis>,
     pub keys: Vec<Vec<u8>>,
@@ -52,7 +52,7 @@ pub struct GroupReader {
 
 /// A pop from the first non-empty list among `keys`.
 #[derive(Debug, Clone)]
-pub struct Popping {
+pub struct ListPop {
     /// The deadline, or `None` to block forever.
     pub until: Option<Millis>,
     pub keys: Vec<Vec<u8>>,
@@ -65,7 +65,7 @@ pub struct Popping {
 
 /// A pop from the first non-empty sorted set among `keys`.
 #[derive(Debug, Clone)]
-pub struct ScorePopping {
+pub struct SortedSetPop {
     /// The deadline, or `None` to block forever.
     pub until: Option<Millis>,
     pub keys: Vec<Vec<u8>>,
@@ -92,7 +92,7 @@ impl Db<'_> {
     /// Parses an argument that is a timeout in seconds, and returns its deadline.
     pub(super) fn deadline_in_seconds(&self, at: usize) -> Result<Option<Millis>, CommandError> {
         let invalid = CommandError::fixed("ERR timeout is not a float or out of range");
-        deadline(number::millis_of_seconds(self.word(at)).ok_or(invalid)?, self.now)
+        deadline(number::millis_of_seconds(self.arg(at)).ok_or(invalid)?, self.now)
     }
 
     /// Blocks the client, or replies `nothing` inside a transaction, which cannot block.
@@ -110,10 +110,10 @@ impl Db<'_> {
         first: usize,
         parse_end: fn(&[u8]) -> Result<End, CommandError>,
     ) -> Result<(Vec<Vec<u8>>, End, usize), CommandError> {
-        let keys = error::counted(self.word(first))?;
+        let keys = error::counted(self.arg(first))?;
         let at = keys.checked_add(first + 1).filter(|&at| at < self.args.len());
         let at = at.ok_or(CommandError::SYNTAX)?;
-        let end = parse_end(self.word(at))?;
+        let end = parse_end(self.arg(at))?;
         let count = match &self.args[at + 1..] {
             [] => 1,
             [keyword, count] if keyword.eq_ignore_ascii_case(b"count") => {

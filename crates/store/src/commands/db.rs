@@ -41,7 +41,7 @@ pub trait DbHost {
     /// budget.
     fn note_work(&mut self, bytes: u64);
     /// Returns the random number generator for commands such as SPOP.
-    fn draws(&mut self) -> &mut Stream;
+    fn rng(&mut self) -> &mut Stream;
     /// Crashes the server like a failed `serverAssert`.
     fn fail_assertion(&mut self, condition: &'static str, location: &'static str);
 
@@ -59,7 +59,7 @@ pub trait DbHost {
     /// Returns the error for an unknown subcommand, or one with the wrong number of arguments.
     fn unknown_subcommand(&self) -> CommandError;
     /// Returns the error for a variadic subcommand with invalid arguments.
-    fn wrong_words(&self) -> CommandError;
+    fn subcommand_syntax_error(&self) -> CommandError;
 }
 
 /// A running command and the database that it works on.
@@ -79,13 +79,13 @@ pub struct Db<'a> {
 
 impl<'a> Db<'a> {
     /// Returns an argument, which must exist.
-    pub(super) fn word(&self, at: usize) -> &'a [u8] {
+    pub(super) fn arg(&self, at: usize) -> &'a [u8] {
         &self.args[at]
     }
 
     /// Returns an argument that is one of the command's keys.
     pub(super) fn key(&self, at: usize) -> Key<'a> {
-        let bytes = self.word(at);
+        let bytes = self.arg(at);
         self.slot.map_or_else(|| Key::from(bytes), |slot| Key { bytes, slot })
     }
 
@@ -95,7 +95,7 @@ impl<'a> Db<'a> {
     }
 
     pub(super) fn integer(&self, at: usize) -> Result<i64, CommandError> {
-        error::integer(self.word(at))
+        error::integer(self.arg(at))
     }
 
     pub(super) fn keys(&self) -> &Keyspace {

@@ -24,7 +24,7 @@ pub fn incrbyfloat(db: &mut Db<'_>) -> CommandResult {
         Some(_) => return Err(CommandError::WRONG_TYPE),
     };
     let before = before.ok_or(CommandError::NOT_A_FLOAT)?;
-    let after = sum(before, LongDouble::parse(db.word(2)).ok_or(CommandError::NOT_A_FLOAT)?)?;
+    let after = sum(before, LongDouble::parse(db.arg(2)).ok_or(CommandError::NOT_A_FLOAT)?)?;
     db.keys_mut().insert_string(key, after.as_bytes());
     db.touched(&key);
     // Propagate as SET so that differences in float precision cannot make replicas diverge.
@@ -34,8 +34,8 @@ pub fn incrbyfloat(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `HINCRBYFLOAT key field increment`.
 pub fn hincrbyfloat(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.word(2));
-    let step = LongDouble::parse(db.word(3)).ok_or(CommandError::NOT_A_FLOAT)?;
+    let (key, field) = (db.key(1), db.arg(2));
+    let step = LongDouble::parse(db.arg(3)).ok_or(CommandError::NOT_A_FLOAT)?;
     if step == LongDoubleText::Infinite {
         return Err(CommandError::fixed("ERR value is NaN or Infinity"));
     }

@@ -1,6 +1,6 @@
 //! Hash commands.
 
-use crate::commands::draw::DrawQuestion;
+use crate::commands::random_member::SampleArgs;
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::value::Hash;
@@ -52,7 +52,7 @@ pub fn hmset(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `HSETNX key field value`.
 pub fn hsetnx(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.word(2));
+    let (key, field) = (db.key(1), db.arg(2));
     if write(db, key)?.is_some_and(|hash| hash.fields.contains_key(field)) {
         return Ok(Reply::Int(0));
     }
@@ -62,7 +62,7 @@ pub fn hsetnx(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `HGET key field`.
 pub fn hget(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.word(2));
+    let (key, field) = (db.key(1), db.arg(2));
     Ok(field_of(read(db, key)?, field))
 }
 
@@ -102,14 +102,14 @@ pub fn hlen(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `HSTRLEN key field`.
 pub fn hstrlen(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.word(2));
+    let (key, field) = (db.key(1), db.arg(2));
     let value = read(db, key)?.and_then(|hash| hash.fields.get(field));
     Ok(Reply::Int(value.map_or(0, Vec::len) as i64))
 }
 
 /// Implements `HEXISTS key field`.
 pub fn hexists(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.word(2));
+    let (key, field) = (db.key(1), db.arg(2));
     let found = read(db, key)?.is_some_and(|hash| hash.fields.contains_key(field));
     Ok(Reply::Int(i64::from(found)))
 }
@@ -139,7 +139,7 @@ pub fn hgetall(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `HINCRBY key field increment`.
 pub fn hincrby(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.word(2));
+    let (key, field) = (db.key(1), db.arg(2));
     let step = db.integer(3)?;
     let before = match write(db, key)?.and_then(|hash| hash.fields.get(field)) {
         None => 0,
@@ -157,21 +157,21 @@ pub fn hincrby(db: &mut Db<'_>) -> CommandResult {
 /// Implements `HRANDFIELD key [count [WITHVALUES]]`. A negative count allows duplicates.
 pub fn hrandfield(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let question = DrawQuestion::parse(db, "withvalues")?;
+    let options = SampleArgs::parse(db, "withvalues")?;
     let len = read(db, key)?.map_or(0, |hash| hash.fields.len());
-    let drawn = db.draw_places(len, question)?;
+    let drawn = db.sample_indices(len, options)?;
     let hash = match db.keys().get(key).map(|entry| &entry.value) {
         Some(Value::Hash(hash)) if len > 0 => hash,
-        _ => return Ok(question.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new()))),
+        _ => return Ok(options.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new()))),
     };
     let pairs = drawn.into_iter().filter_map(|at| hash.fields.get_index(at));
-    let mut shown = pairs.map(|(field, value)| match question.in_pairs {
+    let mut shown = pairs.map(|(field, value)| match options.in_pairs {
         true => Reply::Array(vec![Reply::bulk(field), Reply::bulk(value)]),
         false => Reply::bulk(field),
     });
-    Ok(match question.count {
+    Ok(match options.count {
         None => shown.next().unwrap_or(Reply::Nil),
-        Some(_) if question.in_pairs => Reply::Pairs(shown.collect()),
+        Some(_) if options.in_pairs => Reply::Pairs(shown.collect()),
         Some(_) => Reply::Array(shown.collect()),
     })
 }

@@ -25,7 +25,7 @@ pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
     let raised = elements.iter().filter(|element| all.add(element)).count();
     let changes = raised + usize::from(is_new);
     if changes > 0 {
-        all.forget();
+        all.invalidate_cache();
         db.keys_mut().insert_string(key, &all.write());
         db.keys_mut().make_raw(key);
         db.server.touch(&key, changes);
@@ -46,13 +46,13 @@ pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
         return Ok(Reply::Int(sum.count() as i64));
     }
     let Some(mut one) = all.pop() else { return Ok(Reply::Int(0)) };
-    if let Some(count) = one.remembered() {
+    if let Some(count) = one.cached_count() {
         return Ok(Reply::Int(count as i64));
     }
     let count = one.count();
     // A replica only updates the cached cardinality when its master does.
     if !db.server.is_replica() || db.server.is_from_master() {
-        one.remember(count);
+        one.set_cached_count(count);
         let key = db.key(1);
         db.keys_mut().insert_string(key, &one.write());
         db.keys_mut().make_raw(key);
@@ -80,7 +80,7 @@ pub fn pfmerge(db: &mut Db<'_>) -> CommandResult {
     greatest.make_dense();
     all.iter().for_each(|one| greatest.merge(one));
     sum.merge(&greatest);
-    sum.forget();
+    sum.invalidate_cache();
     db.keys_mut().insert_string(key, &sum.write());
     db.keys_mut().make_raw(key);
     db.touched(&key);

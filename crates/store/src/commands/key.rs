@@ -31,31 +31,31 @@ pub fn exists(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `KEYS pattern`.
 pub fn keys(db: &mut Db<'_>) -> CommandResult {
-    let pattern = db.word(1);
+    let pattern = db.arg(1);
     let now = db.now;
     let hidden = db.server.hidden_slots();
-    let is_seen = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
+    let is_visible = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
     let matching = db.keys().iter().filter(|(key, entry)| {
         glob::matches(pattern, key)
             && entry.expires.is_none_or(|expires| now <= expires)
-            && is_seen(key)
+            && is_visible(key)
     });
     Ok(Reply::Array(matching.map(|(key, _)| Reply::bulk(key)).collect()))
 }
 
 pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
     /// The maximum number of random picks before giving up on finding an unexpired key.
-    const DRAWS: u32 = 100;
+    const MAX_ATTEMPTS: u32 = 100;
     let hidden = db.server.hidden_slots();
-    let is_here = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
-    for _ in 0..DRAWS {
-        let Ok(len) = u32::try_from(count_seen(db)) else { break };
+    let is_visible = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
+    for _ in 0..MAX_ATTEMPTS {
+        let Ok(len) = u32::try_from(count_visible(db)) else { break };
         if len == 0 {
             return Ok(Reply::Nil);
         }
-        let drawn = db.server.draws().below(len) as usize;
+        let drawn = db.server.rng().below(len) as usize;
         let key = {
-            let mut seen = db.keys().iter().filter(|(key, _)| is_here(key));
+            let mut seen = db.keys().iter().filter(|(key, _)| is_visible(key));
             seen.nth(drawn).map(|(key, _)| key.to_vec())
         };
         let Some(key) = key else {
@@ -70,11 +70,11 @@ pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
 }
 
 pub fn dbsize(db: &mut Db<'_>) -> CommandResult {
-    Ok(Reply::Int(count_seen(db) as i64))
+    Ok(Reply::Int(count_visible(db) as i64))
 }
 
 /// Counts the keys outside hidden slots.
-fn count_seen(db: &Db<'_>) -> usize {
+fn count_visible(db: &Db<'_>) -> usize {
     let keys = db.keys();
     let hidden = db.server.hidden_slots();
     keys.len() - hidden.iter().map(|slot| keys.count_in_slot(slot)).sum::<usize>()
@@ -131,7 +131,7 @@ impl ExpireOptions {
 
 /// Implements `EXPIRE|PEXPIRE|EXPIREAT|PEXPIREAT key time [NX|XX|GT|LT]`.
 pub fn expire(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
-    let key = db.word(1);
+    let key = db.arg(1);
     let time = db.integer(2)?;
     let options = ExpireOptions::parse(&db.args[3..])?;
     let Some(deadline) = unit.deadline(time, db.now) else {
@@ -160,7 +160,7 @@ pub fn expire(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
 /// Implements TTL, PTTL, EXPIRETIME and PEXPIRETIME. Replies -2 if the key does not exist and -1 if
 /// it has no TTL.
 pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
-    let key = db.word(1);
+    let key = db.arg(1);
     if db.read(key).is_none() {
         return Ok(Reply::Int(-2));
     }
@@ -177,7 +177,7 @@ pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
 }
 
 pub fn persist(db: &mut Db<'_>) -> CommandResult {
-    let key = db.word(1);
+    let key = db.arg(1);
     let persisted = db.exists(key) && db.keys_mut().set_expiry(key, None).is_some();
     if persisted {
         db.touched(key);
@@ -186,7 +186,7 @@ pub fn persist(db: &mut Db<'_>) -> CommandResult {
 }
 
 pub fn type_of(db: &mut Db<'_>) -> CommandResult {
-    let key = db.word(1);
+    let key = db.arg(1);
     Ok(Reply::Status(db.read(key).map_or("none", Value::type_name).to_owned()))
 }
 
@@ -204,7 +204,7 @@ pub fn renamenx(db: &mut Db<'_>) -> CommandResult {
 /// Renames a key and returns true on success. An existing destination is only replaced if
 /// `overwrite` is set.
 fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
-    let (from, to) = (db.word(1), db.word(2));
+    let (from, to) = (db.arg(1), db.arg(2));
     if !db.exists(from) {
         return Err(CommandError::NO_SUCH_KEY);
     }
@@ -222,26 +222,26 @@ fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
 
 /// Implements `COPY source destination [DB 0] [REPLACE]`.
 pub fn copy(db: &mut Db<'_>) -> CommandResult {
-    let (from, to) = (db.word(1), db.word(2));
+    let (from, to) = (db.arg(1), db.arg(2));
     let mut replace = false;
-    let mut is_elsewhere = false;
+    let mut is_other_db = false;
     let mut at = 3;
     while at < db.args.len() {
         if db.is(at, "replace") {
             replace = true;
         } else if db.is(at, "db") && at + 1 < db.args.len() {
             at += 1;
-            let database = error::database(db.word(at))?;
-            is_elsewhere = !error::is_first_database(database)?;
+            let database = error::database(db.arg(at))?;
+            is_other_db = !error::is_first_database(database)?;
         } else {
             return Err(CommandError::SYNTAX);
         }
         at += 1;
     }
-    if is_elsewhere && !db.server.is_sharded() {
+    if is_other_db && !db.server.is_sharded() {
         return Err(CommandError::OTHER_DATABASE);
     }
-    if is_elsewhere {
+    if is_other_db {
         return Err(CommandError::fixed(
             "ERR Copying to another database is not allowed in cluster mode",
         ));
@@ -270,12 +270,12 @@ pub fn object(db: &mut Db<'_>) -> CommandResult {
     if db.args.len() != 3 || !known.iter().any(|name| db.is(1, name)) {
         return Err(db.server.unknown_subcommand());
     }
-    let key = db.word(2);
+    let key = db.arg(2);
     let release = db.release;
     // OBJECT does not count as a keyspace hit or miss.
     let expired = db.expire_if_needed(key);
     let Some(entry) = db.keys().get(key).filter(|_| !expired) else { return Ok(Reply::Nil) };
-    match text(db.word(1)).to_ascii_lowercase().as_str() {
+    match text(db.arg(1)).to_ascii_lowercase().as_str() {
         "encoding" => Ok(Reply::bulk(entry.encoding_in(release))),
         "freq" => Err(CommandError::fixed(
             "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \

@@ -9,14 +9,14 @@ use crate::resp3::Reply;
 struct LcsOptions {
     only_length: bool,
     /// The IDX option: reply with the match positions.
-    only_places: bool,
+    with_indexes: bool,
     with_lengths: bool,
-    least_length: i64,
+    min_match_len: i64,
 }
 
 /// A contiguous match, with its start offset in each string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct CommonPiece {
+struct LcsMatch {
     first: usize,
     second: usize,
     len: usize,
@@ -25,12 +25,12 @@ struct CommonPiece {
 impl LcsOptions {
     /// Parses one option and returns the number of arguments consumed.
     fn take(&mut self, db: &Db<'_>, at: usize) -> Result<usize, CommandError> {
-        match db.word(at).to_ascii_lowercase().as_slice() {
+        match db.arg(at).to_ascii_lowercase().as_slice() {
             b"len" => self.only_length = true,
-            b"idx" => self.only_places = true,
+            b"idx" => self.with_indexes = true,
             b"withmatchlen" => self.with_lengths = true,
             b"minmatchlen" if at + 1 < db.args.len() => {
-                self.least_length = db.integer(at + 1)?.max(0);
+                self.min_match_len = db.integer(at + 1)?.max(0);
                 return Ok(2);
             }
             _ => return Err(CommandError::SYNTAX),
@@ -39,7 +39,7 @@ impl LcsOptions {
     }
 
     fn answer(self, db: &mut Db<'_>, first: &[u8], second: &[u8]) -> CommandResult {
-        if self.only_length && self.only_places {
+        if self.only_length && self.with_indexes {
             return Err(CommandError::fixed(
                 "ERR If you want both the length and indexes, please just use IDX.",
             ));
@@ -58,11 +58,11 @@ impl LcsOptions {
         if self.only_length {
             return Ok(len);
         }
-        if !self.only_places {
+        if !self.with_indexes {
             let texts = pieces.iter().rev().map(|it| &first[it.first..it.first + it.len]);
             return Ok(Reply::Bulk(texts.collect::<Vec<_>>().concat()));
         }
-        let long = pieces.iter().filter(|piece| piece.len as i64 >= self.least_length);
+        let long = pieces.iter().filter(|piece| piece.len as i64 >= self.min_match_len);
         let shown = long.map(|piece| {
             let range = |start: usize| {
                 let end = start + piece.len - 1;
@@ -78,7 +78,7 @@ impl LcsOptions {
 }
 
 /// Returns the contiguous matches that make up the LCS, last one first.
-fn pieces(first: &[u8], second: &[u8]) -> Vec<CommonPiece> {
+fn pieces(first: &[u8], second: &[u8]) -> Vec<LcsMatch> {
     let width = second.len() + 1;
     // The dynamic programming table of LCS lengths for every pair of prefixes.
     let mut lengths = vec![0_u32; (first.len() + 1) * width];
@@ -102,8 +102,8 @@ fn pieces(first: &[u8], second: &[u8]) -> Vec<CommonPiece> {
         }
         (i, j) = (i - 1, j - 1);
         match pieces.last_mut().filter(|_| is_open) {
-            Some(CommonPiece { first, second, len }) => (*first, *second, *len) = (i, j, *len + 1),
-            None => pieces.push(CommonPiece { first: i, second: j, len: 1 }),
+            Some(LcsMatch { first, second, len }) => (*first, *second, *len) = (i, j, *len + 1),
+            None => pieces.push(LcsMatch { first: i, second: j, len: 1 }),
         }
         is_open = true;
     }
@@ -112,7 +112,7 @@ fn pieces(first: &[u8], second: &[u8]) -> Vec<CommonPiece> {
 
 /// Returns the string at a key, treating a missing key as empty.
 fn string(db: &mut Db<'_>, at: usize) -> Result<Vec<u8>, CommandError> {
-    match db.read(db.word(at)) {
+    match db.read(db.arg(at)) {
         None => Ok(Vec::new()),
         Some(Value::String(bytes)) => Ok(bytes.clone()),
         Some(_) => Err(CommandError::fixed("ERR The specified keys must contain string values")),
@@ -143,7 +143,7 @@ pub fn stralgo(db: &mut Db<'_>) -> CommandResult {
             }
             texts = Some(match is_keys {
                 true => (string(db, at + 1)?, string(db, at + 2)?),
-                false => (db.word(at + 1).to_vec(), db.word(at + 2).to_vec()),
+                false => (db.arg(at + 1).to_vec(), db.arg(at + 2).to_vec()),
             });
             at += 3;
         } else {

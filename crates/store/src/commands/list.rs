@@ -25,7 +25,7 @@ impl ListEnd {
     }
 
     /// Returns the name of the command that pops from this end.
-    pub(super) fn pop_word(self) -> &'static str {
+    pub(super) fn pop_command(self) -> &'static str {
         match self {
             ListEnd::Head => "LPOP",
             ListEnd::Tail => "RPOP",
@@ -88,7 +88,7 @@ pub fn linsert(db: &mut Db<'_>) -> CommandResult {
         (false, false) => return Err(CommandError::SYNTAX),
         (after, _) => usize::from(after),
     };
-    let (key, pivot, element) = (db.key(1), db.word(3), db.word(4));
+    let (key, pivot, element) = (db.key(1), db.arg(3), db.arg(4));
     let Some(list) = write(db, key)? else { return Ok(Reply::Int(0)) };
     let Some(at) = list.iter().position(|other| other == pivot) else { return Ok(Reply::Int(-1)) };
     list.insert(at + after, element.to_vec());
@@ -103,13 +103,13 @@ pub fn llen(db: &mut Db<'_>) -> CommandResult {
 }
 
 /// Resolves an index, counting negative values from the tail. Returns `None` if it is out of range.
-fn place(index: i64, len: usize) -> Option<usize> {
+fn resolve_index(index: i64, len: usize) -> Option<usize> {
     let index = if index < 0 { index + len as i64 } else { index };
     usize::try_from(index).ok().filter(|&index| index < len)
 }
 
 /// Resolves an inclusive index range, counting negative values from the tail.
-pub(super) fn places(start: i64, end: i64, len: usize) -> std::ops::Range<usize> {
+pub(super) fn resolve_range(start: i64, end: i64, len: usize) -> std::ops::Range<usize> {
     let from_tail = |index: i64| if index < 0 { index.saturating_add(len as i64) } else { index };
     let start = from_tail(start).max(0);
     let end = from_tail(end).min(len as i64 - 1);
@@ -118,18 +118,18 @@ pub(super) fn places(start: i64, end: i64, len: usize) -> std::ops::Range<usize>
 
 /// Implements `LINDEX key index`.
 pub fn lindex(db: &mut Db<'_>) -> CommandResult {
-    let (key, index) = (db.key(1), db.word(2));
+    let (key, index) = (db.key(1), db.arg(2));
     let Some(list) = read(db, key)? else { return Ok(Reply::Nil) };
-    let at = place(integer(index)?, list.len());
+    let at = resolve_index(integer(index)?, list.len());
     Ok(at.and_then(|at| list.get(at)).map_or(Reply::Nil, Reply::bulk))
 }
 
 /// Implements `LSET key index element`.
 pub fn lset(db: &mut Db<'_>) -> CommandResult {
-    let (key, index, element) = (db.key(1), db.word(2), db.word(3));
+    let (key, index, element) = (db.key(1), db.arg(2), db.arg(3));
     let list = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
     let at =
-        place(integer(index)?, list.len()).ok_or(CommandError::fixed("ERR index out of range"))?;
+        resolve_index(integer(index)?, list.len()).ok_or(CommandError::fixed("ERR index out of range"))?;
     list.set(at, element.to_vec());
     changed(db, key, 1);
     Ok(Reply::ok())
@@ -161,7 +161,7 @@ pub fn lrange(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let (start, end) = (db.integer(2)?, db.integer(3)?);
     let Some(list) = read(db, key)? else { return Ok(Reply::Array(Vec::new())) };
-    let range = places(start, end, list.len());
+    let range = resolve_range(start, end, list.len());
     Ok(Reply::Array(list.range(range).map(Reply::bulk).collect()))
 }
 
@@ -170,7 +170,7 @@ pub fn ltrim(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let (start, end) = (db.integer(2)?, db.integer(3)?);
     let Some(list) = write(db, key)? else { return Ok(Reply::ok()) };
-    let range = places(start, end, list.len());
+    let range = resolve_range(start, end, list.len());
     let removed = list.len() - range.len();
     list.trim(range);
     changed(db, key, removed);
@@ -221,18 +221,18 @@ fn search(db: &Db<'_>) -> Result<LposOptions, CommandError> {
 /// Implements `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`.
 pub fn lpos(db: &mut Db<'_>) -> CommandResult {
     let search = search(db)?;
-    let (key, element) = (db.key(1), db.word(2));
+    let (key, element) = (db.key(1), db.arg(2));
     let Some(list) = read(db, key)? else {
         return Ok(search.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new())));
     };
     let forward = search.rank > 0;
-    let places: Vec<usize> = if forward {
+    let indices: Vec<usize> = if forward {
         (0..list.len()).take(search.limit).collect()
     } else {
         (0..list.len()).rev().take(search.limit).collect()
     };
     let skipped = usize::try_from(search.rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
-    let mut found = places
+    let mut found = indices
         .into_iter()
         .filter(|&at| list.get(at).is_some_and(|other| other == element))
         .skip(skipped)
@@ -246,7 +246,7 @@ pub fn lpos(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `LREM key count element`.
 pub fn lrem(db: &mut Db<'_>) -> CommandResult {
-    let (key, element) = (db.key(1), db.word(3));
+    let (key, element) = (db.key(1), db.arg(3));
     let count = db.integer(2)?;
     let limit = match usize::try_from(count.unsigned_abs()) {
         Ok(0) | Err(_) => usize::MAX,
@@ -254,15 +254,15 @@ pub fn lrem(db: &mut Db<'_>) -> CommandResult {
     };
     let Some(list) = write(db, key)? else { return Ok(Reply::Int(0)) };
     let hits = list.iter().enumerate().filter(|(_, other)| *other == element).map(|(at, _)| at);
-    let mut doomed: Vec<usize> =
+    let mut to_remove: Vec<usize> =
         if count < 0 { hits.rev().take(limit).collect() } else { hits.take(limit).collect() };
-    doomed.sort_unstable();
-    if !doomed.is_empty() {
-        let is_kept = |(at, _): &(usize, &Vec<u8>)| doomed.binary_search(at).is_err();
+    to_remove.sort_unstable();
+    if !to_remove.is_empty() {
+        let is_kept = |(at, _): &(usize, &Vec<u8>)| to_remove.binary_search(at).is_err();
         *list = list.iter().enumerate().filter(is_kept).map(|(_, other)| other.clone()).collect();
-        changed(db, key, doomed.len());
+        changed(db, key, to_remove.len());
     }
-    Ok(Reply::Int(doomed.len() as i64))
+    Ok(Reply::Int(to_remove.len() as i64))
 }
 
 /// Implements RPOPLPUSH, and the part shared by LMOVE and BLMOVE.
@@ -283,6 +283,6 @@ pub fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResul
 
 /// Implements `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
 pub fn lmove(db: &mut Db<'_>) -> CommandResult {
-    let (from, to) = (ListEnd::parse(db.word(3))?, ListEnd::parse(db.word(4))?);
+    let (from, to) = (ListEnd::parse(db.arg(3))?, ListEnd::parse(db.arg(4))?);
     move_element(db, from, to)
 }

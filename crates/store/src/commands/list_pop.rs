@@ -1,6 +1,6 @@
 //! Pops that take several lists or may block: BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, LMPOP and BLMPOP.
 
-use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, Popping};
+use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, ListPop};
 use crate::commands::list::{self, List, ListEnd};
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::keyspace::Value;
@@ -9,8 +9,8 @@ use crate::resp3::Reply;
 use crate::time::Millis;
 
 /// Pops from a non-empty list. Returns the reply and the command to propagate.
-fn pop(list: &mut List, key: &[u8], popping: &Popping) -> (Reply, Args) {
-    let mut words = args([popping.from.pop_word().as_bytes(), key]);
+fn pop(list: &mut List, key: &[u8], popping: &ListPop) -> (Reply, Args) {
+    let mut words = args([popping.from.pop_command().as_bytes(), key]);
     let popped = match popping.count.map(|count| count.min(list.len())) {
         None => popping.from.pop(list).map_or(Reply::Nil, Reply::Bulk),
         Some(count) => {
@@ -23,7 +23,7 @@ fn pop(list: &mut List, key: &[u8], popping: &Popping) -> (Reply, Args) {
     (Reply::Array(vec![Reply::bulk(key), popped]), words)
 }
 
-fn pop_first(db: &mut Db<'_>, popping: &Popping) -> Result<Option<Reply>, CommandError> {
+fn pop_first(db: &mut Db<'_>, popping: &ListPop) -> Result<Option<Reply>, CommandError> {
     for key in &popping.keys {
         let Some(list) = list::write(db, key.into())? else { continue };
         let before = list.len();
@@ -36,7 +36,7 @@ fn pop_first(db: &mut Db<'_>, popping: &Popping) -> Result<Option<Reply>, Comman
     Ok(None)
 }
 
-fn pop_or_block(db: &mut Db<'_>, popping: Popping) -> BlockingResult {
+fn pop_or_block(db: &mut Db<'_>, popping: ListPop) -> BlockingResult {
     Ok(match pop_first(db, &popping)? {
         Some(reply) => BlockingOutcome::Done(reply),
         None => db.block(KeyWait::List(popping), Reply::NilArray),
@@ -47,12 +47,12 @@ fn pop_or_block(db: &mut Db<'_>, popping: Popping) -> BlockingResult {
 pub fn pop_one_or_block(db: &mut Db<'_>, from: ListEnd) -> BlockingResult {
     let last = db.args.len() - 1;
     let (until, keys) = (db.deadline_in_seconds(last)?, db.args[1..last].to_vec());
-    pop_or_block(db, Popping { until, keys, from, target: None, count: None })
+    pop_or_block(db, ListPop { until, keys, from, target: None, count: None })
 }
 
-fn multi_pop(db: &Db<'_>, first: usize, until: Option<Millis>) -> Result<Popping, CommandError> {
+fn multi_pop(db: &Db<'_>, first: usize, until: Option<Millis>) -> Result<ListPop, CommandError> {
     let (keys, from, count) = db.multi_pop(first, ListEnd::parse)?;
-    Ok(Popping { until, keys, from, target: None, count: Some(count) })
+    Ok(ListPop { until, keys, from, target: None, count: Some(count) })
 }
 
 /// Implements `LMPOP numkeys key [key …] LEFT|RIGHT [COUNT count]`.
@@ -70,11 +70,11 @@ pub fn blmpop(db: &mut Db<'_>) -> BlockingResult {
 /// Implements BRPOPLPUSH and the core of BLMOVE.
 pub fn move_or_block(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> BlockingResult {
     let until = db.deadline_in_seconds(db.args.len() - 1)?;
-    let (source, target) = (db.word(1), db.word(2));
+    let (source, target) = (db.arg(1), db.arg(2));
     if list::write(db, source.into())?.is_none() {
         let (keys, target) = (vec![source.to_vec()], Some((target.to_vec(), to)));
         return Ok(
-            db.block(KeyWait::List(Popping { until, keys, from, target, count: None }), Reply::Nil)
+            db.block(KeyWait::List(ListPop { until, keys, from, target, count: None }), Reply::Nil)
         );
     }
     propagate_move(db, source, target, from, to);
@@ -96,14 +96,14 @@ fn propagate_move(db: &mut Db<'_>, source: &[u8], target: &[u8], from: ListEnd, 
 
 /// Implements `BLMOVE source destination LEFT|RIGHT LEFT|RIGHT timeout`.
 pub fn blmove(db: &mut Db<'_>) -> BlockingResult {
-    move_or_block(db, ListEnd::parse(db.word(3))?, ListEnd::parse(db.word(4))?)
+    move_or_block(db, ListEnd::parse(db.arg(3))?, ListEnd::parse(db.arg(4))?)
 }
 
 /// Serves a blocked client from the list at `key`. Returns `None` if the client has to keep waiting.
 pub fn serve(
     db: &mut Db<'_>,
     key: &[u8],
-    popping: &Popping,
+    popping: &ListPop,
 ) -> Result<Option<Reply>, CommandError> {
     let Some(Value::List(list)) = db.write(key) else { return Ok(None) };
     let reply = match &popping.target {

@@ -45,7 +45,7 @@ pub mod bitfield;
 pub mod bits;
 pub mod blocking;
 mod db;
-mod draw;
+mod random_member;
 pub mod error;
 pub mod float_increment;
 pub mod geo;

@@ -4,7 +4,7 @@
 //! or deleting an earlier key can repeat or skip a key. Redis may repeat keys but never skips them.
 
 use crate::commands::error::{CommandResult, integer};
-use crate::commands::sorted_set::printed;
+use crate::commands::sorted_set::format_score;
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::Value;
 use crate::keys::value::Set;
@@ -64,7 +64,7 @@ fn page(cursor: usize, elements: Vec<Reply>) -> Reply {
 
 /// Implements `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
 pub fn scan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.word(1))?;
+    let cursor = cursor(db.arg(1))?;
     let options = options(&db.args[2..], true)?;
     let now = db.now;
     let keys = db.keys();
@@ -76,14 +76,14 @@ pub fn scan(db: &mut Db<'_>) -> CommandResult {
         right_type && options.match_key(key) && entry.expires.is_none_or(|deadline| now <= deadline)
     });
     let hidden = db.server.hidden_slots();
-    let is_here = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
-    let seen = seen.filter(|(key, _)| is_here(key)).map(|(key, _)| Reply::bulk(key)).collect();
+    let is_visible = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
+    let seen = seen.filter(|(key, _)| is_visible(key)).map(|(key, _)| Reply::bulk(key)).collect();
     Ok(page(if next < keys.len() { next } else { 0 }, seen))
 }
 
 /// Implements `SSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub fn sscan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.word(2))?;
+    let cursor = cursor(db.arg(2))?;
     let Some(value) = db.read(&db.args[1]) else { return Ok(page(0, Vec::new())) };
     let Value::Set(set) = value else { return Err(CommandError::WRONG_TYPE) };
     let (members, whole) = (set.members(), matches!(set, Set::Integers(_)));
@@ -95,7 +95,7 @@ pub fn sscan(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `HSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub fn hscan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.word(2))?;
+    let cursor = cursor(db.arg(2))?;
     let args = db.args;
     let Some(value) = db.read(&args[1]) else { return Ok(page(0, Vec::new())) };
     let Value::Hash(hash) = value else { return Err(CommandError::WRONG_TYPE) };
@@ -110,7 +110,7 @@ pub fn hscan(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `ZSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub fn zscan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.word(2))?;
+    let cursor = cursor(db.arg(2))?;
     let (args, release) = (db.args, db.release);
     let Some(value) = db.read(&args[1]) else { return Ok(page(0, Vec::new())) };
     let Value::SortedSet(set) = value else { return Err(CommandError::WRONG_TYPE) };
@@ -118,7 +118,7 @@ pub fn zscan(db: &mut Db<'_>) -> CommandResult {
     let (next, range) = window(cursor, options.count, set.len(), !set.is_large);
     let seen = set.range(range).filter(|it| options.match_key(&it.member));
     let seen =
-        seen.flat_map(|it| [Reply::bulk(&it.member), Reply::bulk(printed(it.score, release))]);
+        seen.flat_map(|it| [Reply::bulk(&it.member), Reply::bulk(format_score(it.score, release))]);
     Ok(page(next, seen.collect()))
 }
 

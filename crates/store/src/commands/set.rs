@@ -30,7 +30,7 @@ pub fn srem(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `SMOVE source destination member`.
 pub fn smove(db: &mut Db<'_>) -> CommandResult {
-    let (source, target, member) = (db.key(1), db.key(2), db.word(3));
+    let (source, target, member) = (db.key(1), db.key(2), db.arg(3));
     if !db.exists(source) {
         return Ok(Reply::Int(0));
     }
@@ -50,7 +50,7 @@ pub fn smove(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `SISMEMBER key member`.
 pub fn sismember(db: &mut Db<'_>) -> CommandResult {
-    let (key, member) = (db.key(1), db.word(2));
+    let (key, member) = (db.key(1), db.arg(2));
     Ok(Reply::Int(i64::from(read(db, key)?.is_some_and(|set| set.contains(member)))))
 }
 
@@ -77,11 +77,11 @@ fn bulks(members: impl IntoIterator<Item = Vec<u8>>) -> Vec<Reply> {
 }
 
 /// Picks up to `count` distinct members at random.
-fn draw(db: &mut Db<'_>, mut members: Vec<Vec<u8>>, count: usize) -> Vec<Vec<u8>> {
+fn sample(db: &mut Db<'_>, mut members: Vec<Vec<u8>>, count: usize) -> Vec<Vec<u8>> {
     let count = count.min(members.len());
     for at in 0..count {
         let left = (members.len() - at) as u32;
-        let drawn = at + db.server.draws().below(left) as usize;
+        let drawn = at + db.server.rng().below(left) as usize;
         members.swap(at, drawn);
     }
     members.truncate(count);
@@ -99,7 +99,7 @@ pub fn spop(db: &mut Db<'_>) -> CommandResult {
     let members = write(db, key)?.map(|set| set.members()).unwrap_or_default();
     // Each member is propagated as an SREM with its own copy of the key.
     db.check_elements(count.unwrap_or(1).min(members.len()) as u64, key.len())?;
-    let mut popped = draw(db, members, count.unwrap_or(1));
+    let mut popped = sample(db, members, count.unwrap_or(1));
     if let Some(set) = write(db, key)? {
         for member in &popped {
             set.remove(member);
@@ -127,8 +127,8 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
     };
     let members = read(db, key)?.map(Set::members).unwrap_or_default();
     Ok(match count {
-        None => draw(db, members, 1).pop().map_or(Reply::Nil, Reply::Bulk),
-        Some(count @ 0..) => Reply::Array(bulks(draw(db, members, count as usize))),
+        None => sample(db, members, 1).pop().map_or(Reply::Nil, Reply::Bulk),
+        Some(count @ 0..) => Reply::Array(bulks(sample(db, members, count as usize))),
         Some(_) if members.is_empty() => Reply::Array(Vec::new()),
         // Negating this count overflows, which trips an assertion in Redis.
         Some(i64::MIN) => {
@@ -139,8 +139,8 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
             let longest = members.iter().map(Vec::len).max().unwrap_or(0);
             db.check_elements(count.unsigned_abs(), longest)?;
             let len = members.len() as u32;
-            let draws = db.server.draws();
-            let drawn = (0..count.unsigned_abs()).map(|_| draws.below(len) as usize);
+            let rng = db.server.rng();
+            let drawn = (0..count.unsigned_abs()).map(|_| rng.below(len) as usize);
             Reply::Array(bulks(drawn.map(|at| members[at].clone())))
         }
     })
@@ -148,7 +148,7 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
 
 /// A set operation on sets or sorted sets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Combination {
+pub enum SetOperation {
     Intersection,
     Union,
     /// The members of the first set that are in none of the others.
@@ -156,11 +156,11 @@ pub enum Combination {
 }
 
 /// Applies a set operation to the sets stored at `keys`.
-fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: Combination) -> Result<Set, CommandError> {
+fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: SetOperation) -> Result<Set, CommandError> {
     let mut result: Option<BTreeSet<Vec<u8>>> = None;
     for key in keys {
         let set = read(db, key.into())?;
-        if set.is_none() && operation == Combination::Intersection {
+        if set.is_none() && operation == SetOperation::Intersection {
             // Like Redis, return early without type-checking the remaining keys.
             return Ok(Set::default());
         }
@@ -168,9 +168,9 @@ fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: Combination) -> Result<
             set.map(Set::members).unwrap_or_default().into_iter().collect();
         result = Some(match (result, operation) {
             (None, _) => members,
-            (Some(before), Combination::Intersection) => &before & &members,
-            (Some(before), Combination::Union) => &before | &members,
-            (Some(before), Combination::Difference) => &before - &members,
+            (Some(before), SetOperation::Intersection) => &before & &members,
+            (Some(before), SetOperation::Union) => &before | &members,
+            (Some(before), SetOperation::Difference) => &before - &members,
         });
     }
     let mut set = Set::default();
@@ -181,12 +181,12 @@ fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: Combination) -> Result<
 }
 
 /// Implements `SINTER|SUNION|SDIFF key [key …]`.
-pub fn combine_and_reply(db: &mut Db<'_>, operation: Combination) -> CommandResult {
+pub fn combine_and_reply(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
     Ok(Reply::Set(bulks(combine(db, &db.args[1..], operation)?.members())))
 }
 
 /// Implements `SINTERSTORE|SUNIONSTORE|SDIFFSTORE destination key [key …]`.
-pub fn combine_and_store(db: &mut Db<'_>, operation: Combination) -> CommandResult {
+pub fn combine_and_store(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
     let target = db.key(1);
     let set = combine(db, &db.args[2..], operation)?;
     db.store(target, set.len(), Value::Set(set))
@@ -194,7 +194,7 @@ pub fn combine_and_store(db: &mut Db<'_>, operation: Combination) -> CommandResu
 
 /// Implements `SINTERCARD numkeys key [key …] [LIMIT limit]`.
 pub fn sintercard(db: &mut Db<'_>) -> CommandResult {
-    let keys = error::counted(db.word(1))?;
+    let keys = error::counted(db.arg(1))?;
     let end = keys.checked_add(2).filter(|&end| end <= db.args.len());
     let end =
         end.ok_or(CommandError::fixed("ERR Number of keys can't be greater than number of args"))?;
@@ -206,6 +206,6 @@ pub fn sintercard(db: &mut Db<'_>) -> CommandResult {
         }
         _ => return Err(CommandError::SYNTAX),
     };
-    let len = combine(db, &db.args[2..end], Combination::Intersection)?.len();
+    let len = combine(db, &db.args[2..end], SetOperation::Intersection)?.len();
     Ok(Reply::Int(if limit == 0 { len } else { len.min(limit) } as i64))
 }

@@ -14,7 +14,7 @@ use crate::text::float;
 const ALLOWS_SAME_SLOT_PATTERNS: Since = Since::redis(7, 4).and_valkey(7, 2);
 
 #[derive(Debug, Default)]
-struct SortQuestion<'a> {
+struct SortOptions<'a> {
     descending: bool,
     /// Compare lexicographically instead of numerically.
     alpha: bool,
@@ -33,42 +33,42 @@ enum SortWeight {
     Text(Option<Vec<u8>>),
 }
 
-impl<'a> SortQuestion<'a> {
-    fn parse(db: &Db<'a>) -> Result<SortQuestion<'a>, CommandError> {
-        let mut question = SortQuestion::default();
+impl<'a> SortOptions<'a> {
+    fn parse(db: &Db<'a>) -> Result<SortOptions<'a>, CommandError> {
+        let mut options = SortOptions::default();
         let stores = db.name == "sort";
         let mut at = 2;
         while at < db.args.len() {
             let left = db.args.len() - at - 1;
             if db.is(at, "asc") {
-                question.descending = false;
+                options.descending = false;
             } else if db.is(at, "desc") {
-                question.descending = true;
+                options.descending = true;
             } else if db.is(at, "alpha") {
-                question.alpha = true;
+                options.alpha = true;
             } else if db.is(at, "limit") && left >= 2 {
-                question.limit = Some((db.integer(at + 1)?, db.integer(at + 2)?));
+                options.limit = Some((db.integer(at + 1)?, db.integer(at + 2)?));
                 at += 2;
             } else if stores && db.is(at, "store") && left >= 1 {
-                question.target = Some(db.word(at + 1));
+                options.target = Some(db.arg(at + 1));
                 at += 1;
             } else if db.is(at, "by") && left >= 1 {
-                let pattern = db.word(at + 1);
+                let pattern = db.arg(at + 1);
                 if pattern.contains(&b'*') {
                     check_slot(db, "BY", pattern)?;
                 }
-                question.by = Some(pattern);
+                options.by = Some(pattern);
                 at += 1;
             } else if db.is(at, "get") && left >= 1 {
-                check_slot(db, "GET", db.word(at + 1))?;
-                question.get.push(db.word(at + 1));
+                check_slot(db, "GET", db.arg(at + 1))?;
+                options.get.push(db.arg(at + 1));
                 at += 1;
             } else {
                 return Err(CommandError::SYNTAX);
             }
             at += 1;
         }
-        Ok(question)
+        Ok(options)
     }
 
     /// Returns true if sorting is skipped, which is the case for a BY pattern without `*`.
@@ -77,7 +77,7 @@ impl<'a> SortQuestion<'a> {
     }
 
     /// Returns the range that LIMIT selects from `len` elements.
-    fn places(&self, len: usize) -> Range<usize> {
+    fn limit_range(&self, len: usize) -> Range<usize> {
         let Some((skip, count)) = self.limit else { return 0..len };
         let start = usize::try_from(skip).unwrap_or(0).min(len);
         let count = usize::try_from(count).unwrap_or(usize::MAX);
@@ -120,12 +120,12 @@ fn look_up(db: &mut Db<'_>, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
         return Some(element.to_vec());
     }
     let star = pattern.iter().position(|byte| *byte == b'*')?;
-    let (before, behind) = (&pattern[..star], &pattern[star + 1..]);
-    let arrow = behind.windows(2).position(|two| two == b"->").filter(|at| at + 2 < behind.len());
-    let key = [before, element, &behind[..arrow.unwrap_or(behind.len())]].concat();
+    let (before, after) = (&pattern[..star], &pattern[star + 1..]);
+    let arrow = after.windows(2).position(|two| two == b"->").filter(|at| at + 2 < after.len());
+    let key = [before, element, &after[..arrow.unwrap_or(after.len())]].concat();
     match (db.read(&key)?, arrow) {
         (Value::String(bytes), None) => Some(bytes.clone()),
-        (Value::Hash(hash), Some(arrow)) => hash.fields.get(&behind[arrow + 2..]).cloned(),
+        (Value::Hash(hash), Some(arrow)) => hash.fields.get(&after[arrow + 2..]).cloned(),
         _ => None,
     }
 }
@@ -148,14 +148,14 @@ fn elements(db: &mut Db<'_>, descending: bool) -> Result<Vec<Vec<u8>>, CommandEr
 
 fn weight(
     db: &mut Db<'_>,
-    question: &SortQuestion<'_>,
+    options: &SortOptions<'_>,
     element: &[u8],
 ) -> Result<SortWeight, CommandError> {
-    let text = match question.by {
+    let text = match options.by {
         Some(pattern) => look_up(db, pattern, element),
         None => Some(element.to_vec()),
     };
-    if question.alpha {
+    if options.alpha {
         return Ok(SortWeight::Text(text));
     }
     let Some(text) = text else { return Ok(SortWeight::Number(0.0)) };
@@ -166,12 +166,12 @@ fn weight(
 
 fn sorted(
     db: &mut Db<'_>,
-    question: &SortQuestion<'_>,
+    options: &SortOptions<'_>,
     elements: Vec<Vec<u8>>,
 ) -> Result<Vec<Vec<u8>>, CommandError> {
     let mut bytes = 0;
     let weigh = |element: Vec<u8>| {
-        let weight = weight(db, question, &element)?;
+        let weight = weight(db, options, &element)?;
         if let SortWeight::Text(Some(text)) = &weight {
             bytes += text.footprint();
             db.server.check_buffer(bytes)?;
@@ -183,37 +183,37 @@ fn sorted(
     weighed.sort_by(|(one, first), (other, second)| {
         let order = one.partial_cmp(other).unwrap_or(Ordering::Equal);
         // Break numeric ties by comparing the elements themselves.
-        let order = if question.alpha { order } else { order.then_with(|| first.cmp(second)) };
-        if question.descending { order.reverse() } else { order }
+        let order = if options.alpha { order } else { order.then_with(|| first.cmp(second)) };
+        if options.descending { order.reverse() } else { order }
     });
     Ok(weighed.into_iter().map(|(_, element)| element).collect())
 }
 
 /// Implements SORT.
 pub fn sort(db: &mut Db<'_>) -> CommandResult {
-    let mut question = SortQuestion::parse(db)?;
-    let mut found = elements(db, question.keeps_order() && question.descending)?;
+    let mut options = SortOptions::parse(db)?;
+    let mut found = elements(db, options.keeps_order() && options.descending)?;
     let is_set = matches!(db.keys().get(db.key(1)).map(|it| &it.value), Some(Value::Set(_)));
-    if question.keeps_order() && is_set && question.target.is_some() {
+    if options.keeps_order() && is_set && options.target.is_some() {
         // Set order is unspecified, so sort anyway to store the same list on replicas.
-        (question.by, question.alpha) = (None, true);
+        (options.by, options.alpha) = (None, true);
     }
-    if !question.keeps_order() {
-        found = sorted(db, &question, found)?;
+    if !options.keeps_order() {
+        found = sorted(db, &options, found)?;
     }
     let (mut shown, mut bytes) = (Vec::new(), 0);
-    for element in &found[question.places(found.len())] {
-        if question.get.is_empty() {
+    for element in &found[options.limit_range(found.len())] {
+        if options.get.is_empty() {
             shown.push(Some(element.clone()));
         }
-        for pattern in &question.get {
+        for pattern in &options.get {
             let found = look_up(db, pattern, element);
             bytes += found.as_deref().unwrap_or_default().footprint();
             db.server.check_buffer(bytes)?;
             shown.push(found);
         }
     }
-    let Some(target) = question.target else {
+    let Some(target) = options.target else {
         let shown = shown.into_iter().map(|it| it.map_or(Reply::Nil, Reply::Bulk));
         return Ok(Reply::Array(shown.collect()));
     };

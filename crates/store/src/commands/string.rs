@@ -22,7 +22,7 @@ fn bulk_or_nil(bytes: Option<&Vec<u8>>) -> Reply {
 enum Expiry {
     /// No TTL option. SET clears the TTL and GETEX keeps it.
     #[default]
-    Unsaid,
+    Unspecified,
     /// The KEEPTTL option of SET, or the PERSIST option of GETEX.
     Keyword,
     /// EX, PX, EXAT, PXAT: the index of the number, and its unit.
@@ -51,7 +51,7 @@ impl SetOptions {
             } else if set && db.is(at, "get") && !options.absent {
                 options.get = true;
             } else if db.is(at, keyword)
-                && matches!(options.expiry, Expiry::Unsaid | Expiry::Keyword)
+                && matches!(options.expiry, Expiry::Unspecified | Expiry::Keyword)
             {
                 options.expiry = Expiry::Keyword;
             } else {
@@ -66,10 +66,10 @@ impl SetOptions {
     /// Parses EX, PX, EXAT or PXAT at index `at`. If the same option is repeated, the last value
     /// wins.
     fn time(&self, db: &Db<'_>, at: usize) -> Result<Expiry, CommandError> {
-        let unit = TimeUnit::named(db.word(at)).filter(|_| at + 1 < db.args.len());
+        let unit = TimeUnit::named(db.arg(at)).filter(|_| at + 1 < db.args.len());
         let unit = unit.ok_or(CommandError::SYNTAX)?;
         match self.expiry {
-            Expiry::Unsaid => {}
+            Expiry::Unspecified => {}
             Expiry::At { unit: other, .. } if other == unit => {}
             _ => return Err(CommandError::SYNTAX),
         }
@@ -94,7 +94,7 @@ fn deadline(db: &Db<'_>, word: usize, unit: TimeUnit) -> Result<Millis, CommandE
 
 /// Implements `SET key value [NX|XX] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]`.
 pub fn set(db: &mut Db<'_>) -> CommandResult {
-    let (key, value) = (db.key(1), db.word(2));
+    let (key, value) = (db.key(1), db.arg(2));
     if db.args.len() == 3 {
         db.put_string(key, value);
         return Ok(Reply::ok());
@@ -143,7 +143,7 @@ pub fn setnx(db: &mut Db<'_>) -> CommandResult {
     if db.exists(key) {
         return Ok(Reply::Int(0));
     }
-    db.put_string(key, db.word(2));
+    db.put_string(key, db.arg(2));
     Ok(Reply::Int(1))
 }
 
@@ -151,9 +151,9 @@ pub fn setnx(db: &mut Db<'_>) -> CommandResult {
 pub fn set_with_expiry(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let deadline = deadline(db, 2, unit)?;
     let key = db.key(1);
-    db.put_string(key, db.word(3));
+    db.put_string(key, db.arg(3));
     db.keys_mut().set_expiry(key, Some(deadline));
-    propagate_set(db, &key, db.word(3), Expiry::Unsaid, deadline);
+    propagate_set(db, &key, db.arg(3), Expiry::Unspecified, deadline);
     Ok(Reply::ok())
 }
 
@@ -204,14 +204,14 @@ pub fn getdel(db: &mut Db<'_>) -> CommandResult {
 pub fn getset(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let reply = bulk_or_nil(read(db, key)?);
-    db.put_string(key, db.word(2));
-    db.propagate_instead([b"SET", key.bytes, db.word(2)]);
+    db.put_string(key, db.arg(2));
+    db.propagate_instead([b"SET", key.bytes, db.arg(2)]);
     Ok(reply)
 }
 
 /// Implements `SETRANGE key offset value`.
 pub fn setrange(db: &mut Db<'_>) -> CommandResult {
-    let (key, piece) = (db.key(1), db.word(3));
+    let (key, piece) = (db.key(1), db.arg(3));
     let offset = db.integer(2)?;
     if offset < 0 {
         return Err(CommandError::fixed("ERR offset is out of range"));
@@ -336,7 +336,7 @@ pub fn decrby(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `APPEND key value`.
 pub fn append(db: &mut Db<'_>) -> CommandResult {
-    let (key, tail) = (db.key(1), db.word(2));
+    let (key, tail) = (db.key(1), db.arg(2));
     let length = match write(db, key)? {
         Some(bytes) => {
             footprint::make_room(bytes, bytes.len() + tail.len());

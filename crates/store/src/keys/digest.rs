@@ -14,8 +14,8 @@ pub struct Digest([u8; 20]);
 impl Digest {
     /// XORs in the hash of `bytes`. The order of calls does not affect the result.
     fn xor(&mut self, bytes: &[u8]) {
-        for (mine, other) in self.0.iter_mut().zip(Sha1::from(bytes).digest().bytes()) {
-            *mine ^= other;
+        for (byte, other) in self.0.iter_mut().zip(Sha1::from(bytes).digest().bytes()) {
+            *byte ^= other;
         }
     }
 
@@ -116,7 +116,7 @@ mod tests {
     use crate::keys::stream::{Stream, StreamId};
 
     #[test]
-    fn a_sorted_set_has_the_digest_that_a_real_server_gives_it() {
+    fn sorted_set_digest_matches_redis() {
         let mut set = SortedSet::default();
         for (member, score) in [("a", 1.1), ("b", -3.0), ("c", f64::INFINITY)] {
             set.insert(member.as_bytes(), score);
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_has_the_digest_that_a_real_server_gives_it() {
+    fn stream_digest_matches_redis() {
         let words = |words: &[&str]| words.iter().map(|word| word.as_bytes().to_vec()).collect();
         let mut stream = Stream::default();
         stream.add(StreamId { ms: 1, seq: 1 }, words(&["f", "v", "g", "17"]));

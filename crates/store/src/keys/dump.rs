@@ -16,7 +16,7 @@ pub struct Dump {
     pub keys: Keyspace,
     /// The master's migrating and importing slots, if the file includes them.
     pub open_slots: OpenSlots,
-    marks: Vec<Mark>,
+    marks: Vec<DumpOffset>,
 }
 
 /// The migrating and importing slots that a master sends with a snapshot.
@@ -30,7 +30,7 @@ pub struct OpenSlots {
 
 /// A position between two keys in an RDB file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Mark {
+pub struct DumpOffset {
     /// The number of bytes before this position.
     pub bytes: u64,
     /// The number of keys before this position.
@@ -45,7 +45,7 @@ const PART_BYTES: u64 = 2 << 20;
 /// The throughput for writing, sending or loading an RDB file, in bytes per microsecond.
 const BYTES_PER_MICRO: u64 = 100;
 /// Work shorter than this completes immediately instead of scheduling an event.
-pub const NOTICEABLE: Span = Span::millis(1);
+pub const MIN_SCHEDULED_DURATION: Span = Span::millis(1);
 
 /// The `used-mem` field of an RDB file, which Redis logs as 2.58 Mb.
 pub const MEMORY_WHEN_CREATED: u64 = 2_705_326;
@@ -92,40 +92,40 @@ impl Dump {
 
     /// Returns the end of each part. The last one is the end of the file.
     #[must_use]
-    pub fn marks(&self) -> &[Mark] {
+    pub fn marks(&self) -> &[DumpOffset] {
         &self.marks
     }
 
     /// Returns the end of the first block that the child process writes, or of the file if it is
     /// smaller.
     #[must_use]
-    pub fn first_block(&self) -> Mark {
-        let mut block = Mark { bytes: self.end().bytes.min(EMPTY_BYTES), keys: 0 };
+    pub fn first_block(&self) -> DumpOffset {
+        let mut block = DumpOffset { bytes: self.end().bytes.min(EMPTY_BYTES), keys: 0 };
         for (key, entry) in self.keys.iter().take(self.part(0).keys) {
             if block.bytes >= BLOCK_BYTES {
                 break;
             }
-            block = Mark { bytes: block.bytes + entry_bytes(key, entry), keys: block.keys + 1 };
+            block = DumpOffset { bytes: block.bytes + entry_bytes(key, entry), keys: block.keys + 1 };
         }
         block
     }
 
-    fn end(&self) -> Mark {
-        self.marks.last().copied().unwrap_or(Mark { bytes: EMPTY_BYTES, keys: 0 })
+    fn end(&self) -> DumpOffset {
+        self.marks.last().copied().unwrap_or(DumpOffset { bytes: EMPTY_BYTES, keys: 0 })
     }
 
     /// Returns the start of a part.
     #[must_use]
-    pub fn part_begins(&self, part: usize) -> Mark {
+    pub fn part_begins(&self, part: usize) -> DumpOffset {
         let before = part.checked_sub(1).and_then(|before| self.marks.get(before));
-        before.copied().unwrap_or(Mark { bytes: 0, keys: 0 })
+        before.copied().unwrap_or(DumpOffset { bytes: 0, keys: 0 })
     }
 
     /// Returns the number of bytes and keys in a part.
     #[must_use]
-    pub fn part(&self, part: usize) -> Mark {
+    pub fn part(&self, part: usize) -> DumpOffset {
         let (begin, end) = (self.part_begins(part), self.marks[part]);
-        Mark { bytes: end.bytes - begin.bytes, keys: end.keys - begin.keys }
+        DumpOffset { bytes: end.bytes - begin.bytes, keys: end.keys - begin.keys }
     }
 
     #[must_use]
@@ -152,15 +152,15 @@ fn head_bytes(keys: &Keyspace) -> u64 {
 }
 
 /// Splits a file with `head` bytes of overhead into parts. Strings are counted uncompressed.
-fn marks(keys: &Keyspace, head: u64) -> Vec<Mark> {
+fn marks(keys: &Keyspace, head: u64) -> Vec<DumpOffset> {
     let mut marks = Vec::new();
-    let mut at = Mark { bytes: head, keys: 0 };
+    let mut at = DumpOffset { bytes: head, keys: 0 };
     for (key, entry) in keys.iter() {
         let bytes = at.bytes + entry_bytes(key, entry);
         if bytes / PART_BYTES > at.bytes / PART_BYTES && at.keys > 0 {
             marks.push(at);
         }
-        at = Mark { bytes, keys: at.keys + 1 };
+        at = DumpOffset { bytes, keys: at.keys + 1 };
     }
     marks.push(at);
     marks
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_data_set_is_as_long_as_the_real_one_was() {
+    fn size_matches_recorded_rdb() {
         // A real server wrote 304 bytes for 18 keys (50 bytes of names, each with the value `v`) at
         // offset 541. Its version string was one byte longer.
         let mut keys = at(541);
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_as_long_as_it_is_said_to_be() {
+    fn computed_size_matches_serialised_size() {
         let mut keys = at(541);
         keys.saved_at = Some(1_622_073_600);
         assert_eq!(Dump::new(keys.clone()).file().len(), 176);

@@ -126,7 +126,7 @@ impl Footprint for Value {
             Value::SortedSet(set) => tally.all(set.iter().map(|scored| &scored.member)),
             Value::Hash(hash) => {
                 tally.all(hash.fields.iter().flat_map(|(field, value)| [field, value]));
-                tally.all(hash.mortal_fields().map(|(field, _)| field));
+                tally.all(hash.expiring_fields().map(|(field, _)| field));
             }
             Value::Stream(stream) => {
                 tally.all(stream.iter().map(|item| &item.words));

@@ -10,7 +10,7 @@ const LONGITUDE: f64 = 180.0;
 /// The Earth's radius in metres.
 const EARTH_RADIUS: f64 = 6_372_797.560_856;
 /// Half the Earth's circumference in the Mercator projection, in metres.
-const HALF_WAY: f64 = 20_037_726.37;
+const MERCATOR_MAX: f64 = 20_037_726.37;
 
 /// A position in degrees.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -31,7 +31,7 @@ pub enum GeoShape {
 impl GeoPoint {
     /// Returns true if the coordinates are within the supported range.
     #[must_use]
-    pub fn is_on_the_map(self) -> bool {
+    pub fn is_valid(self) -> bool {
         self.longitude.abs() <= LONGITUDE && self.latitude.abs() <= LATITUDE
     }
 
@@ -49,7 +49,7 @@ impl GeoPoint {
 
     /// Returns the standard 11-character geohash string.
     #[must_use]
-    pub fn name(self) -> String {
+    pub fn to_geohash_string(self) -> String {
         const LETTERS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
         let bits = GeoCell::of(self, 90.0, STEPS).bits();
         let letters = (1..=10).map(|number| bits >> (2 * STEPS - 5 * number) & 0x1f);
@@ -93,7 +93,7 @@ impl GeoPoint {
                 (width / 2.0, height / 2.0, (width / 2.0).hypot(height / 2.0))
             }
         };
-        let limits = self.limits(half_width, half_height);
+        let limits = self.bounding_box(half_width, half_height);
         let mut cell = GeoCell::of(self, LATITUDE, steps(radius, self.latitude));
         if cell.steps > 1 && !cell.neighbours_reach(limits) {
             cell = GeoCell::of(self, LATITUDE, cell.steps - 1);
@@ -127,7 +127,7 @@ impl GeoPoint {
     }
 
     /// Returns the south-west and north-east corners of the bounding box.
-    fn limits(self, half_width: f64, half_height: f64) -> (GeoPoint, GeoPoint) {
+    fn bounding_box(self, half_width: f64, half_height: f64) -> (GeoPoint, GeoPoint) {
         let latitude = (half_height / EARTH_RADIUS).to_degrees();
         // Use the edge nearer the pole, where the same width spans more degrees.
         let parallel = self.latitude + if self.latitude < 0.0 { -latitude } else { latitude };
@@ -146,7 +146,7 @@ fn steps(radius: f64, latitude: f64) -> u32 {
         return STEPS;
     }
     let (mut steps, mut radius) = (1, radius);
-    while radius < HALF_WAY {
+    while radius < MERCATOR_MAX {
         radius *= 2.0;
         steps += 1;
     }
@@ -242,16 +242,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn places_within_a_shape_are_found(
+        fn score_ranges_cover_the_shape(
             longitude in -170.0..170.0_f64, latitude in -60.0..60.0_f64,
             east in -2.0..2.0_f64, north in -2.0..2.0_f64, size in 0.1..300_000.0_f64,
         ) {
             let here = GeoPoint { longitude, latitude };
-            let there = GeoPoint { longitude: longitude + east, latitude: latitude + north };
-            let there = GeoPoint::of_score(there.score() as f64);
+            let target = GeoPoint { longitude: longitude + east, latitude: latitude + north };
+            let target = GeoPoint::of_score(target.score() as f64);
             for shape in [GeoShape::Circle(size), GeoShape::Box(size, size / 2.0)] {
-                if here.distance_within(shape, there).is_some() {
-                    let score = there.score() as f64;
+                if here.distance_within(shape, target).is_some() {
+                    let score = target.score() as f64;
                     prop_assert!(here.scores_around(shape).iter().any(|range| range.contains(&score)));
                 }
             }
@@ -259,10 +259,10 @@ mod tests {
     }
 
     #[test]
-    fn a_score_stands_for_a_place() {
+    fn score_round_trips() {
         let palermo = GeoPoint { longitude: 13.361_389, latitude: 38.115_556 };
         assert_eq!(palermo.score(), 3_479_099_956_230_698);
-        assert_eq!(palermo.name(), "sqc8b49rny0");
+        assert_eq!(palermo.to_geohash_string(), "sqc8b49rny0");
         assert!(GeoPoint::of_score(3_479_099_956_230_698.0).distance(palermo) < 1.0);
     }
 }

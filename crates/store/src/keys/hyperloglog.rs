@@ -21,7 +21,7 @@ const SPARSE_VALUE: u8 = 32;
 /// The maximum length of a run of non-zero registers.
 const SPARSE_RUN: usize = 4;
 /// Set in the last byte of the cached cardinality when the cache is stale.
-const IS_OLD: u8 = 0x80;
+const CACHE_STALE: u8 = 0x80;
 
 /// A run of consecutive registers with the same value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ enum Registers {
 pub struct HyperLogLog {
     registers: Registers,
     /// The cached cardinality, in little-endian order.
-    remembered: [u8; 8],
+    cache: [u8; 8],
 }
 
 /// The reason a string is not a valid HyperLogLog.
@@ -57,7 +57,7 @@ pub enum BadHyperLogLog {
 impl Default for HyperLogLog {
     fn default() -> HyperLogLog {
         let registers = Registers::Sparse(vec![RegisterRun { value: 0, len: REGISTERS }]);
-        HyperLogLog { registers, remembered: [0; 8] }
+        HyperLogLog { registers, cache: [0; 8] }
     }
 }
 
@@ -72,7 +72,7 @@ impl HyperLogLog {
             1 => Registers::Sparse(parse_runs(body).ok_or(BadHyperLogLog::Corrupted)?),
             _ => return Err(BadHyperLogLog::Other),
         };
-        Ok(HyperLogLog { registers, remembered })
+        Ok(HyperLogLog { registers, cache: remembered })
     }
 
     /// Encodes the HyperLogLog as a string value.
@@ -80,7 +80,7 @@ impl HyperLogLog {
     pub fn write(&self) -> Vec<u8> {
         let mut out = MAGIC.to_vec();
         out.extend([u8::from(matches!(self.registers, Registers::Sparse(_))), 0, 0, 0]);
-        out.extend(self.remembered);
+        out.extend(self.cache);
         match &self.registers {
             Registers::Dense(bytes) => out.extend(bytes),
             Registers::Sparse(runs) => runs.iter().for_each(|run| run.write(&mut out)),
@@ -94,8 +94,8 @@ impl HyperLogLog {
     }
 
     /// Adds an element. Returns true if a register changed.
-    pub fn add(&mut self, thing: &[u8]) -> bool {
-        let hash = hash(thing);
+    pub fn add(&mut self, element: &[u8]) -> bool {
+        let hash = hash(element);
         let register = hash as usize % REGISTERS;
         let pattern = hash >> REGISTER_BITS | 1 << PATTERN_BITS;
         self.raise(register, pattern.trailing_zeros() as u8 + 1)
@@ -159,17 +159,17 @@ impl HyperLogLog {
 
     /// Returns the cached cardinality, if it is still valid.
     #[must_use]
-    pub fn remembered(&self) -> Option<u64> {
-        (self.remembered[7] & IS_OLD == 0).then(|| u64::from_le_bytes(self.remembered))
+    pub fn cached_count(&self) -> Option<u64> {
+        (self.cache[7] & CACHE_STALE == 0).then(|| u64::from_le_bytes(self.cache))
     }
 
     /// Marks the cached cardinality as stale.
-    pub fn forget(&mut self) {
-        self.remembered[7] |= IS_OLD;
+    pub fn invalidate_cache(&mut self) {
+        self.cache[7] |= CACHE_STALE;
     }
 
-    pub fn remember(&mut self, count: u64) {
-        self.remembered = count.to_le_bytes();
+    pub fn set_cached_count(&mut self, count: u64) {
+        self.cache = count.to_le_bytes();
     }
 
     /// Estimates the number of distinct elements.
@@ -177,15 +177,15 @@ impl HyperLogLog {
     pub fn count(&self) -> u64 {
         /// The constant `1 / (2 ln 2)`.
         const ALPHA: f64 = 0.721_347_520_444_481_7;
-        let mut with_value = [0_u32; 64];
-        self.registers().into_iter().for_each(|value| with_value[usize::from(value)] += 1);
+        let mut histogram = [0_u32; 64];
+        self.registers().into_iter().for_each(|value| histogram[usize::from(value)] += 1);
         let all = REGISTERS as f64;
-        let full = f64::from(with_value[PATTERN_BITS + 1]);
+        let full = f64::from(histogram[PATTERN_BITS + 1]);
         let mut sum = all * tau((all - full) / all);
         for value in (1..=PATTERN_BITS).rev() {
-            sum = (sum + f64::from(with_value[value])) * 0.5;
+            sum = (sum + f64::from(histogram[value])) * 0.5;
         }
-        sum += all * sigma(f64::from(with_value[0]) / all);
+        sum += all * sigma(f64::from(histogram[0]) / all);
         (ALPHA * all * all / sum).round() as u64
     }
 }
@@ -225,7 +225,7 @@ fn parse_runs(bytes: &[u8]) -> Option<Vec<RegisterRun>> {
 /// encoding is needed.
 fn raise_in_runs(runs: &mut Vec<RegisterRun>, register: usize, value: u8) -> Option<bool> {
     /// The number of runs to scan when merging adjacent equal values, as in Redis.
-    const LOOKED_AT: usize = 5;
+    const MERGE_SCAN_LEN: usize = 5;
     if value > SPARSE_VALUE {
         return None;
     }
@@ -249,7 +249,7 @@ fn raise_in_runs(runs: &mut Vec<RegisterRun>, register: usize, value: u8) -> Opt
     }
     runs.splice(at..=at, cut);
     let mut at = at.saturating_sub(1);
-    for _ in 0..LOOKED_AT {
+    for _ in 0..MERGE_SCAN_LEN {
         let [one, next] = runs.get(at..at + 2).unwrap_or_default() else { break };
         let len = one.len + next.len;
         if one.value > 0 && one.value == next.value && len <= SPARSE_RUN {
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn the_estimate_is_near_and_dense_ones_are_read_again() {
+    fn estimate_is_accurate_and_encoding_round_trips() {
         for count in [0, 1, 100, 1_000, 50_000] {
             let all = with(count);
             assert_eq!(HyperLogLog::parse(&all.write()), Ok(all.clone()));
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_merged_was_added() {
+    fn merge_takes_the_union() {
         let (mut some, all) = (with(300), with(700));
         some.merge(&all);
         assert_eq!(some.registers(), all.registers());

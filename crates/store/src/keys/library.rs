@@ -32,7 +32,7 @@ impl Libraries {
     /// Finds a function and its library by name, ignoring case.
     #[must_use]
     pub fn find(&self, name: &str) -> Option<(&Library, &LibraryFunction)> {
-        let all = self.0.values().flat_map(|its| its.functions.iter().map(move |one| (its, one)));
+        let all = self.0.values().flat_map(|library| library.functions.iter().map(move |function| (library, function)));
         all.into_iter().find(|(_, function)| function.name.eq_ignore_ascii_case(name))
     }
 
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_libraries_have_a_function_of_the_same_name() {
+    fn function_names_are_unique_across_libraries() {
         let mut libraries = Libraries::default();
         assert_eq!(libraries.insert("a".into(), library(&["f", "g"])), Ok(()));
         assert_eq!(libraries.insert("b".into(), library(&["h", "G"])), Err("G".to_owned()));

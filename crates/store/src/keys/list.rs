@@ -7,12 +7,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 /// The chunk size, which bounds the number of elements copied on a write.
-const PART: usize = 128;
+const CHUNK_LEN: usize = 128;
 
 #[derive(Clone, Default)]
 pub struct List {
     /// No chunk is empty, and all but the first and last are full, so indexing takes constant time.
-    parts: VecDeque<Arc<VecDeque<Vec<u8>>>>,
+    chunks: VecDeque<Arc<VecDeque<Vec<u8>>>>,
 }
 
 impl List {
@@ -23,9 +23,9 @@ impl List {
 
     #[must_use]
     pub fn len(&self) -> usize {
-        match (self.parts.front(), self.parts.back()) {
-            (Some(first), Some(last)) if self.parts.len() > 1 => {
-                first.len() + (self.parts.len() - 2) * PART + last.len()
+        match (self.chunks.front(), self.chunks.back()) {
+            (Some(first), Some(last)) if self.chunks.len() > 1 => {
+                first.len() + (self.chunks.len() - 2) * CHUNK_LEN + last.len()
             }
             (first, _) => first.map_or(0, |first| first.len()),
         }
@@ -33,28 +33,28 @@ impl List {
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.parts.is_empty()
+        self.chunks.is_empty()
     }
 
     /// Returns the chunk index and the offset within it for element `at`.
-    fn place(&self, at: usize) -> (usize, usize) {
-        match self.parts.front().map_or(0, |first| first.len()) {
+    fn locate(&self, at: usize) -> (usize, usize) {
+        match self.chunks.front().map_or(0, |first| first.len()) {
             first if at < first => (0, at),
-            first => (1 + (at - first) / PART, (at - first) % PART),
+            first => (1 + (at - first) / CHUNK_LEN, (at - first) % CHUNK_LEN),
         }
     }
 
     /// Returns the element at index `at`, counting from the head.
     #[must_use]
     pub fn get(&self, at: usize) -> Option<&Vec<u8>> {
-        let (part, at) = self.place(at);
-        self.parts.get(part)?.get(at)
+        let (part, at) = self.locate(at);
+        self.chunks.get(part)?.get(at)
     }
 
     /// Replaces the element at index `at`. Returns false if the index is out of range.
     pub fn set(&mut self, at: usize, element: Vec<u8>) -> bool {
-        let (part, at) = self.place(at);
-        let part = self.parts.get_mut(part).map(Arc::make_mut);
+        let (part, at) = self.locate(at);
+        let part = self.chunks.get_mut(part).map(Arc::make_mut);
         let Some(old) = part.and_then(|part| part.get_mut(at)) else { return false };
         *old = element;
         true
@@ -63,11 +63,11 @@ impl List {
     /// Iterates over a range of indices, which must be in bounds.
     pub fn range(
         &self,
-        places: Range<usize>,
+        indices: Range<usize>,
     ) -> impl ExactSizeIterator<Item = &Vec<u8>> + DoubleEndedIterator {
-        places.map(|at| {
-            let (part, at) = self.place(at);
-            &self.parts[part][at]
+        indices.map(|at| {
+            let (part, at) = self.locate(at);
+            &self.chunks[part][at]
         })
     }
 
@@ -76,37 +76,37 @@ impl List {
     }
 
     pub fn push_front(&mut self, element: Vec<u8>) {
-        if self.parts.front().is_none_or(|first| first.len() == PART) {
-            self.parts.push_front(Arc::default());
+        if self.chunks.front().is_none_or(|first| first.len() == CHUNK_LEN) {
+            self.chunks.push_front(Arc::default());
         }
-        if let Some(first) = self.parts.front_mut() {
+        if let Some(first) = self.chunks.front_mut() {
             Arc::make_mut(first).push_front(element);
         }
     }
 
     pub fn push_back(&mut self, element: Vec<u8>) {
-        if self.parts.back().is_none_or(|last| last.len() == PART) {
-            self.parts.push_back(Arc::default());
+        if self.chunks.back().is_none_or(|last| last.len() == CHUNK_LEN) {
+            self.chunks.push_back(Arc::default());
         }
-        if let Some(last) = self.parts.back_mut() {
+        if let Some(last) = self.chunks.back_mut() {
             Arc::make_mut(last).push_back(element);
         }
     }
 
     pub fn pop_front(&mut self) -> Option<Vec<u8>> {
-        let first = Arc::make_mut(self.parts.front_mut()?);
+        let first = Arc::make_mut(self.chunks.front_mut()?);
         let element = first.pop_front();
         if first.is_empty() {
-            self.parts.pop_front();
+            self.chunks.pop_front();
         }
         element
     }
 
     pub fn pop_back(&mut self) -> Option<Vec<u8>> {
-        let last = Arc::make_mut(self.parts.back_mut()?);
+        let last = Arc::make_mut(self.chunks.back_mut()?);
         let element = last.pop_back();
         if last.is_empty() {
-            self.parts.pop_back();
+            self.chunks.pop_back();
         }
         element
     }
@@ -119,9 +119,9 @@ impl List {
     }
 
     /// Removes all elements outside the range.
-    pub fn trim(&mut self, places: Range<usize>) {
-        (places.end..self.len()).for_each(|_| drop(self.pop_back()));
-        (0..places.start).for_each(|_| drop(self.pop_front()));
+    pub fn trim(&mut self, indices: Range<usize>) {
+        (indices.end..self.len()).for_each(|_| drop(self.pop_back()));
+        (0..indices.start).for_each(|_| drop(self.pop_front()));
     }
 }
 
@@ -164,15 +164,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_list_is_like_a_queue_and_its_copies_stay_as_they_are(
+        fn list_matches_vecdeque_and_clones_are_independent(
             length in 0..500_usize,
             steps in prop::collection::vec((0..8_u8, any::<prop::sample::Index>()), 0..300),
         ) {
             let mut list: List = (0..length).map(word).collect();
             let mut model: VecDeque<Vec<u8>> = (0..length).map(word).collect();
             let (copy, before) = (list.clone(), model.clone());
-            for (number, (kind, place)) in steps.into_iter().enumerate() {
-                let at = place.index(model.len() + 1);
+            for (number, (kind, position)) in steps.into_iter().enumerate() {
+                let at = position.index(model.len() + 1);
                 match kind {
                     0 | 1 => {
                         list.push_front(word(number));
@@ -189,8 +189,8 @@ mod tests {
                         model.insert(at, word(number));
                     }
                     _ => {
-                        let there = model.get_mut(at).map(|old| *old = word(number)).is_some();
-                        prop_assert_eq!(list.set(at, word(number)), there);
+                        let exists = model.get_mut(at).map(|old| *old = word(number)).is_some();
+                        prop_assert_eq!(list.set(at, word(number)), exists);
                     }
                 }
                 prop_assert_eq!(list.len(), model.len());
@@ -205,12 +205,12 @@ mod tests {
     }
 
     #[test]
-    fn a_change_copies_one_part_of_what_a_copy_shares() {
-        let mut list: List = (0..10 * PART).map(word).collect();
+    fn write_copies_only_one_chunk() {
+        let mut list: List = (0..10 * CHUNK_LEN).map(word).collect();
         let copy = list.clone();
         list.push_back(word(1));
         list.set(5, word(2));
-        let shared = list.parts.iter().zip(&copy.parts).filter(|(a, b)| Arc::ptr_eq(a, b));
+        let shared = list.chunks.iter().zip(&copy.chunks).filter(|(a, b)| Arc::ptr_eq(a, b));
         assert_eq!(shared.count(), 9);
     }
 }

@@ -13,7 +13,7 @@ pub mod library;
 pub mod list;
 pub mod position;
 pub mod rdb;
-pub mod row;
+pub mod chunked_vec;
 pub mod sorted_set;
 pub mod stream;
 pub mod stream_group;

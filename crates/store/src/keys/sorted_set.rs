@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::keys::row::Row;
+use crate::keys::chunked_vec::ChunkedVec;
 
 /// The maximum number of members in the ziplist encoding (`zset-max-ziplist-entries`).
 const ZIPLIST_MEMBERS: usize = 128;
@@ -19,14 +19,14 @@ pub struct ScoredMember {
 }
 
 impl ScoredMember {
-    fn place(&self) -> (f64, &[u8]) {
+    fn sort_key(&self) -> (f64, &[u8]) {
         (self.score, &self.member)
     }
 }
 
 impl PartialEq for ScoredMember {
     fn eq(&self, other: &ScoredMember) -> bool {
-        self.place() == other.place()
+        self.sort_key() == other.sort_key()
     }
 }
 
@@ -36,16 +36,16 @@ impl Eq for ScoredMember {}
 /// A sorted set. Once it has been converted to a skiplist, it is never converted back.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SortedSet {
-    by_score: Row<ScoredMember>,
+    by_score: ChunkedVec<ScoredMember>,
     /// The same members sorted by bytes, for score lookups.
-    by_member: Row<ScoredMember>,
+    by_member: ChunkedVec<ScoredMember>,
     /// True if the set has outgrown the ziplist encoding.
     pub is_large: bool,
 }
 
 /// A bound of a score range or a lexicographic range.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum IntervalEnd<T> {
+pub enum RangeBound<T> {
     /// Less than every value (`-`).
     Front,
     /// Greater than every value (`+`).
@@ -54,24 +54,24 @@ pub enum IntervalEnd<T> {
     Without(T),
 }
 
-impl<T: PartialOrd + Copy> IntervalEnd<T> {
+impl<T: PartialOrd + Copy> RangeBound<T> {
     /// Returns true if the value is below this lower bound.
-    fn begins_behind(self, it: T) -> bool {
+    fn starts_after(self, it: T) -> bool {
         match self {
-            IntervalEnd::Front => false,
-            IntervalEnd::Back => true,
-            IntervalEnd::With(start) => it < start,
-            IntervalEnd::Without(start) => it <= start,
+            RangeBound::Front => false,
+            RangeBound::Back => true,
+            RangeBound::With(start) => it < start,
+            RangeBound::Without(start) => it <= start,
         }
     }
 
     /// Returns true if the value is within this upper bound.
     fn reaches(self, it: T) -> bool {
         match self {
-            IntervalEnd::Front => false,
-            IntervalEnd::Back => true,
-            IntervalEnd::With(end) => it <= end,
-            IntervalEnd::Without(end) => it < end,
+            RangeBound::Front => false,
+            RangeBound::Back => true,
+            RangeBound::With(end) => it <= end,
+            RangeBound::Without(end) => it < end,
         }
     }
 }
@@ -89,13 +89,13 @@ impl SortedSet {
 
     /// Returns the member's index or insertion point in `by_member`, and the member if it exists.
     fn look_up(&self, member: &[u8]) -> (usize, Option<&ScoredMember>) {
-        let at = self.by_member.count_in_front(|other| *other.member < *member);
+        let at = self.by_member.partition_point(|other| *other.member < *member);
         (at, self.by_member.get(at).filter(|found| *found.member == *member))
     }
 
-    fn count_in_front(&self, it: &ScoredMember) -> usize {
-        let order = |other: &ScoredMember| other.place().partial_cmp(&it.place());
-        self.by_score.count_in_front(|other| order(other) == Some(Ordering::Less))
+    fn rank_of(&self, it: &ScoredMember) -> usize {
+        let order = |other: &ScoredMember| other.sort_key().partial_cmp(&it.sort_key());
+        self.by_score.partition_point(|other| order(other) == Some(Ordering::Less))
     }
 
     #[must_use]
@@ -106,7 +106,7 @@ impl SortedSet {
     /// Returns the member's zero-based rank in score order.
     #[must_use]
     pub fn rank(&self, member: &[u8]) -> Option<usize> {
-        self.look_up(member).1.map(|found| self.count_in_front(found))
+        self.look_up(member).1.map(|found| self.rank_of(found))
     }
 
     /// Sets a member's score, which must not be `NaN`. Returns the previous score.
@@ -116,7 +116,7 @@ impl SortedSet {
         let it = match &before {
             Some(before) if before.score == score => return Some(score),
             Some(before) => {
-                self.by_score.remove(self.count_in_front(before));
+                self.by_score.remove(self.rank_of(before));
                 ScoredMember { score, member: Arc::clone(&before.member) }
             }
             None => ScoredMember { score, member: member.into() },
@@ -125,7 +125,7 @@ impl SortedSet {
             Some(found) => found.score = score,
             None => self.by_member.insert(at, it.clone()),
         }
-        self.by_score.insert(self.count_in_front(&it), it);
+        self.by_score.insert(self.rank_of(&it), it);
         self.is_large |= self.len() > ZIPLIST_MEMBERS || member.len() > ZIPLIST_MEMBER_BYTES;
         before.map(|before| before.score)
     }
@@ -135,7 +135,7 @@ impl SortedSet {
         let (at, found) = self.look_up(member);
         found?;
         let removed = self.by_member.remove(at)?;
-        self.by_score.remove(self.count_in_front(&removed));
+        self.by_score.remove(self.rank_of(&removed));
         Some(removed.score)
     }
 
@@ -157,24 +157,24 @@ impl SortedSet {
     }
 
     /// Iterates over a range of ranks, which must be in bounds.
-    pub fn range(&self, places: Range<usize>) -> impl DoubleEndedIterator<Item = &ScoredMember> {
-        self.by_score.range(places)
+    pub fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = &ScoredMember> {
+        self.by_score.range(ranks)
     }
 
     /// Returns the ranks of the members within a score range.
     #[must_use]
-    pub fn with_scores(&self, [from, to]: [IntervalEnd<f64>; 2]) -> Range<usize> {
-        let start = self.by_score.count_in_front(|it| from.begins_behind(it.score));
-        let end = self.by_score.count_in_front(|it| to.reaches(it.score));
+    pub fn with_scores(&self, [from, to]: [RangeBound<f64>; 2]) -> Range<usize> {
+        let start = self.by_score.partition_point(|it| from.starts_after(it.score));
+        let end = self.by_score.partition_point(|it| to.reaches(it.score));
         start..end.max(start)
     }
 
     /// Returns the ranks of the members within a lexicographic range. The result is only meaningful
     /// if all scores are equal.
     #[must_use]
-    pub fn between(&self, [from, to]: [IntervalEnd<&[u8]>; 2]) -> Range<usize> {
-        let start = self.by_score.count_in_front(|it| from.begins_behind(&it.member));
-        let end = self.by_score.count_in_front(|it| to.reaches(&it.member));
+    pub fn between(&self, [from, to]: [RangeBound<&[u8]>; 2]) -> Range<usize> {
+        let start = self.by_score.partition_point(|it| from.starts_after(&it.member));
+        let end = self.by_score.partition_point(|it| to.reaches(&it.member));
         start..end.max(start)
     }
 }
@@ -197,7 +197,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn members_stand_in_the_order_of_scores_and_are_found(
+        fn sorted_set_matches_model(
             steps in prop::collection::vec((0..60_u8, prop::option::weighted(0.8, -5..5_i8)), 0..300),
         ) {
             let mut set = SortedSet::default();
@@ -211,14 +211,14 @@ mod tests {
             }
             let mut sorted: Vec<(f64, &[u8])> = model.iter().map(|(member, score)| (*score, &**member)).collect();
             sorted.sort_by(|one, other| one.partial_cmp(other).unwrap());
-            prop_assert!(set.iter().map(ScoredMember::place).eq(sorted.iter().copied()));
+            prop_assert!(set.iter().map(ScoredMember::sort_key).eq(sorted.iter().copied()));
             for (rank, (score, member)) in sorted.iter().enumerate() {
                 prop_assert_eq!(set.rank(member), Some(rank));
                 prop_assert_eq!(set.score(member), Some(*score));
             }
-            let found = set.with_scores([IntervalEnd::Without(-2.0), IntervalEnd::With(3.0)]);
+            let found = set.with_scores([RangeBound::Without(-2.0), RangeBound::With(3.0)]);
             let expected = sorted.iter().filter(|(score, _)| *score > -2.0 && *score <= 3.0);
-            prop_assert!(set.range(found).map(ScoredMember::place).eq(expected.copied()));
+            prop_assert!(set.range(found).map(ScoredMember::sort_key).eq(expected.copied()));
             while let Some(removed) = set.remove_at(set.len() / 2) {
                 prop_assert_eq!(model.remove(&*removed.member), Some(removed.score));
             }

@@ -78,7 +78,7 @@ impl fmt::Display for StreamId {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Item {
+pub struct StreamEntry {
     pub id: StreamId,
     /// Alternating field names and values.
     pub words: Vec<Vec<u8>>,
@@ -89,7 +89,7 @@ pub struct Item {
 #[derive(Debug, Clone)]
 pub struct StreamNode {
     /// The master entry, which is the first one added to the node.
-    pub master: Item,
+    pub master: StreamEntry,
     /// The number of live entries.
     pub items: usize,
     /// The number of entries ever added, including deleted ones.
@@ -100,7 +100,7 @@ pub struct StreamNode {
 #[derive(Debug, Clone, Default)]
 pub struct Stream {
     /// The entries, oldest first.
-    items: VecDeque<Item>,
+    items: VecDeque<StreamEntry>,
     nodes: VecDeque<StreamNode>,
     /// The highest ID ever added.
     pub last_id: StreamId,
@@ -141,14 +141,14 @@ impl Stream {
         self.items.is_empty()
     }
 
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Item> + ExactSizeIterator {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &StreamEntry> + ExactSizeIterator {
         self.items.iter()
     }
 
     /// Iterates over the nodes and their entries.
     pub fn nodes(
         &self,
-    ) -> impl ExactSizeIterator<Item = (&StreamNode, impl Iterator<Item = &Item>)> {
+    ) -> impl ExactSizeIterator<Item = (&StreamNode, impl Iterator<Item = &StreamEntry>)> {
         let mut start = 0;
         self.nodes.iter().map(move |node| {
             start += node.items;
@@ -171,13 +171,13 @@ impl Stream {
         if newer {
             self.last_id = id;
             self.added += 1;
-            self.push(Item { id, words });
+            self.push(StreamEntry { id, words });
         }
         newer
     }
 
     /// Appends an entry, starting a new node if the last one is full.
-    fn push(&mut self, item: Item) {
+    fn push(&mut self, item: StreamEntry) {
         let has_room = |node: &&mut StreamNode| node.added < NODE_ITEMS && node.bytes < NODE_BYTES;
         match self.nodes.back_mut().filter(has_room) {
             Some(node) => {
@@ -199,7 +199,7 @@ impl Stream {
     }
 
     /// Appends a node loaded from an RDB payload. Returns false if its IDs are out of order.
-    pub(crate) fn push_node(&mut self, items: Vec<Item>, added: usize, bytes: usize) -> bool {
+    pub(crate) fn push_node(&mut self, items: Vec<StreamEntry>, added: usize, bytes: usize) -> bool {
         let Some(master) = items.first().cloned() else { return true };
         let follows = self.items.back().is_none_or(|last| last.id < master.id);
         let is_sorted = items.is_sorted_by(|one, next| one.id < next.id);
@@ -210,7 +210,7 @@ impl Stream {
 
     /// Returns the number of entries ever added up to `id`, or `None` if deletions make that
     /// unknown.
-    fn place_of_all(&self, id: StreamId) -> Option<u64> {
+    fn entries_added_up_to(&self, id: StreamId) -> Option<u64> {
         let (len, first) = (self.items.len() as u64, self.items.front().map(|item| item.id));
         match first {
             _ if self.added == 0 => Some(0),
@@ -225,7 +225,7 @@ impl Stream {
     }
 
     /// Returns true if XDEL has removed an entry at or after `id`.
-    fn has_gap_behind(&self, id: StreamId) -> bool {
+    fn has_tombstone_from(&self, id: StreamId) -> bool {
         !self.items.is_empty() && self.last_deleted > StreamId::default() && self.last_deleted >= id
     }
 
@@ -234,8 +234,8 @@ impl Stream {
     #[must_use]
     pub fn count_up_to(&self, id: StreamId, group: &StreamGroup, count: u64) -> Option<u64> {
         match group.read {
-            Some(read) if !self.has_gap_behind(group.last_id) => Some(read + count),
-            _ => self.place_of_all(id),
+            Some(read) if !self.has_tombstone_from(group.last_id) => Some(read + count),
+            _ => self.entries_added_up_to(id),
         }
     }
 
@@ -244,37 +244,37 @@ impl Stream {
     pub fn lag(&self, group: &StreamGroup) -> Option<u64> {
         let read = match group.read {
             _ if self.added == 0 => return Some(0),
-            Some(read) if !self.has_gap_behind(group.last_id) => Some(read),
-            _ => self.place_of_all(group.last_id),
+            Some(read) if !self.has_tombstone_from(group.last_id) => Some(read),
+            _ => self.entries_added_up_to(group.last_id),
         };
         read.map(|read| self.added.saturating_sub(read))
     }
 
     /// Returns the index of the first entry with an ID of at least `id`.
-    fn place(&self, id: StreamId) -> usize {
+    fn lower_bound(&self, id: StreamId) -> usize {
         self.items.partition_point(|item| item.id < id)
     }
 
     #[must_use]
-    pub fn get(&self, id: StreamId) -> Option<&Item> {
-        self.items.get(self.place(id)).filter(|item| item.id == id)
+    pub fn get(&self, id: StreamId) -> Option<&StreamEntry> {
+        self.items.get(self.lower_bound(id)).filter(|item| item.id == id)
     }
 
     /// Iterates over the entries in `from..=to`.
-    pub fn range(&self, from: StreamId, to: StreamId) -> impl DoubleEndedIterator<Item = &Item> {
-        let start = self.place(from);
+    pub fn range(&self, from: StreamId, to: StreamId) -> impl DoubleEndedIterator<Item = &StreamEntry> {
+        let start = self.lower_bound(from);
         let end = self.items.partition_point(|item| item.id <= to);
         self.items.range(start..end.max(start))
     }
 
     /// Iterates over the entries with IDs greater than `id`.
-    pub fn items_behind(&self, id: StreamId) -> impl DoubleEndedIterator<Item = &Item> {
+    pub fn entries_after(&self, id: StreamId) -> impl DoubleEndedIterator<Item = &StreamEntry> {
         self.items.range(self.items.partition_point(|item| item.id <= id)..)
     }
 
     /// Deletes an entry. Returns true if it existed.
     pub fn delete(&mut self, id: StreamId) -> bool {
-        let at = self.place(id);
+        let at = self.lower_bound(id);
         if self.items.get(at).is_none_or(|item| item.id != id) {
             return false;
         }
@@ -297,21 +297,21 @@ impl Stream {
     /// Removes the oldest entries and returns their number. If `only_nodes` is set, removes only
     /// whole nodes and at most that many entries (0 for no limit).
     pub fn trim(&mut self, limit: StreamLimit, only_nodes: Option<usize>) -> usize {
-        let doomed = match limit {
+        let excess = match limit {
             StreamLimit::Length(length) => self.items.len().saturating_sub(length),
-            StreamLimit::Id(id) => self.place(id),
+            StreamLimit::Id(id) => self.lower_bound(id),
         };
         let mut cut = 0;
         while let Some(node) = self.nodes.front_mut() {
             let fits = only_nodes.is_none_or(|most| most == 0 || cut + node.items <= most);
-            if cut + node.items <= doomed && fits {
+            if cut + node.items <= excess && fits {
                 cut += node.items;
                 self.nodes.pop_front();
                 continue;
             }
             if only_nodes.is_none() {
-                node.items -= doomed - cut;
-                cut = doomed;
+                node.items -= excess - cut;
+                cut = excess;
             }
             break;
         }
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_is_trimmed_to_about_a_length_loses_whole_nodes() {
+    fn approximate_trim_removes_whole_nodes() {
         let trimmed = |length, most| stream(250).trim(StreamLimit::Length(length), Some(most));
         assert_eq!((trimmed(100, 0), trimmed(50, 0), trimmed(0, 0)), (100, 200, 250));
         assert_eq!((trimmed(0, 99), trimmed(0, 150)), (0, 100));

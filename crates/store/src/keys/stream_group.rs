@@ -54,7 +54,7 @@ pub struct StreamConsumer {
 
 impl StreamGroup {
     /// Updates a consumer's seen time, creating it if needed. Returns true if it was created.
-    pub fn see(&mut self, consumer: &[u8], now: Millis) -> bool {
+    pub fn touch_consumer(&mut self, consumer: &[u8], now: Millis) -> bool {
         let is_new = !self.consumers.contains_key(consumer);
         self.consumers.entry(consumer.to_vec()).or_default().seen = now;
         is_new

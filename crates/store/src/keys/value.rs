@@ -227,7 +227,7 @@ impl Hash {
     }
 
     /// Iterates over the fields that have a TTL, with their expiry times.
-    pub fn mortal_fields(&self) -> impl Iterator<Item = (&[u8], Millis)> {
+    pub fn expiring_fields(&self) -> impl Iterator<Item = (&[u8], Millis)> {
         let deadlines = self.deadlines.iter().flat_map(|deadlines| deadlines.iter());
         deadlines.map(|(field, deadline)| (field.as_slice(), *deadline))
     }
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_with_a_word_is_a_table_and_stays_one() {
+    fn non_integer_member_converts_set_permanently() {
         let mut words = set(&["1", "a", "2"]);
         assert_eq!(words.members(), [b"1".to_vec(), b"2".to_vec(), b"a".to_vec()]);
         assert!(words.remove(b"a"));
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_with_a_leading_zero_is_a_word() {
+    fn leading_zero_is_not_an_integer() {
         assert_eq!(Value::Set(set(&["01"])).encoding(), "hashtable");
         assert!(!set(&["1"]).contains(b"01"));
     }

@@ -97,7 +97,7 @@ impl Defect {
 
     /// Returns a one-line description for the manual.
     #[must_use]
-    pub const fn sentence(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         self.facts().1
     }
 
@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_set_has_what_was_put_into_it() {
+    fn set_contains_only_inserted_defects() {
         for &defect in Defect::ALL {
             assert_eq!(Defect::named(defect.name()), Some(defect), "duplicate name");
             let alone: Defects = [defect].into_iter().collect();

@@ -10,7 +10,7 @@ mod resolve;
 pub mod since;
 pub mod timing;
 pub mod version;
-mod words;
+mod log_wording;
 
 pub use crate::rules::defects::{Defect, Defects};
 pub use crate::rules::resolve::{ResolvedVersion, UnknownVersion};

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_an_error() {
+    fn invalid_versions_are_rejected() {
         for text in
             ["redis-99", "banana", "", "7.", "7.2.4.1", "valkey-6", "mysql-8", "7.999", "0", "ü7"]
         {

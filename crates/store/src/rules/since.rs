@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_redis_had_before_valkey_began_is_in_valkey() {
+    fn valkey_inherits_pre_fork_behaviour() {
         let old = Since::redis(7, 0);
         assert!(old.is_in(Release::Valkey(8, 1, 8)) && old.is_in(Release::Redis(7, 0, 15)));
         assert!(!old.is_in(Release::Redis(6, 2, 3)));

@@ -114,7 +114,7 @@ impl Timing {
 
     /// Returns how long a master must be orphaned before a replica migrates to it (§8.7).
     #[must_use]
-    pub const fn migration_patience(self) -> Millis {
+    pub const fn replica_migration_delay(self) -> Millis {
         Millis(5_000)
     }
 
@@ -136,12 +136,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn more_than_half_are_a_majority_6_3() {
+    fn majority_is_more_than_half_6_3() {
         assert_eq!([1, 2, 3, 4, 5].map(majority::<u32>), [1, 2, 2, 3, 3]);
     }
 
     #[test]
-    fn short_node_timeouts_have_their_limits() {
+    fn delays_are_clamped() {
         let of = |timeout| Timing::new(Version::default(), Millis(timeout));
         assert_eq!([100, 3_000, 15_000].map(|it| of(it).rejoin_delay().0), [500, 3_000, 5_000]);
         assert_eq!([100, 3_000].map(|it| of(it).election_timeout().0), [2_000, 6_000]);

@@ -2,7 +2,7 @@
 //!
 //! Redis 6.2.3 is the baseline. Each difference has a row in the table below and a condition in the
 //! node code; search for the variant to find it. Timeouts are in [`Timing`], and cluster bus log
-//! messages are in `crates/node/src/bus/lines.rs`. `docs/versions.md` documents every rule.
+//! messages are in `crates/node/src/bus/log_lines.rs`. `docs/versions.md` documents every rule.
 //!
 //! [`Timing`]: crate::rules::Timing
 
@@ -41,7 +41,7 @@ impl Release {
     /// Returns true if logs use the Redis 7.2 format, which includes node names and demotes many
     /// warnings to notices.
     #[must_use]
-    pub const fn names_nodes(self) -> bool {
+    pub const fn logs_node_names(self) -> bool {
         Since::redis(7, 2).is_in(self)
     }
 
@@ -318,14 +318,14 @@ impl Rule {
 
     /// Returns a one-line description for `sim versions` and the manual.
     #[must_use]
-    pub const fn sentence(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         self.facts().1
     }
 
     /// Returns true if the rule only affects timing. Such a rule may hide a failure by making a
     /// race less likely, without fixing it.
     #[must_use]
-    pub const fn is_about_time(self) -> bool {
+    pub const fn affects_only_timing(self) -> bool {
         matches!(
             self,
             Rule::ReportsInSeconds
@@ -366,7 +366,7 @@ impl Rule {
 
     /// Returns the rule that is mutually exclusive with this one, if any.
     #[must_use]
-    pub const fn rival(self) -> Option<Rule> {
+    pub const fn conflicting_rule(self) -> Option<Rule> {
         match self {
             Rule::SlotsAreHandedOver => Some(Rule::SlotsWaitForTheirOwner),
             Rule::SlotsWaitForTheirOwner => Some(Rule::SlotsAreHandedOver),
@@ -445,20 +445,20 @@ impl Version {
     /// Returns a pair of enabled rules that are mutually exclusive, if there is one.
     #[must_use]
     pub fn contradiction(self) -> Option<(Rule, Rule)> {
-        let mut pairs = Rule::ALL.iter().filter_map(|&one| Some((one, one.rival()?)));
+        let mut pairs = Rule::ALL.iter().filter_map(|&one| Some((one, one.conflicting_rule()?)));
         pairs.find(|&(one, other)| self.has(one) && self.has(other))
     }
 
     /// Returns true if any enabled rule requires nodes to track shard IDs.
     #[must_use]
     pub const fn has_shards(self) -> bool {
-        const NEED_IT: u128 = Rule::NodesHaveShards.bit()
+        const SHARD_RULES: u128 = Rule::NodesHaveShards.bit()
             | Rule::SlotsAreHandedOver.bit()
             | Rule::SlotsWaitForTheirOwner.bit()
             | Rule::OldRolesAreDropped.bit()
             | Rule::ShardsTakeTurns.bit()
             | Rule::OtherShardsStartEmpty.bit();
-        self.rules & NEED_IT != 0
+        self.rules & SHARD_RULES != 0
     }
 
     #[must_use]
@@ -493,7 +493,7 @@ impl fmt::Display for Version {
 impl Version {
     /// Returns the `redis_version` reported to clients. Valkey reports 7.2.4 for compatibility.
     #[must_use]
-    pub fn told_to_clients(self) -> String {
+    pub fn redis_compat_version(self) -> String {
         if Since::VALKEY.is_in(self.release) { "7.2.4".to_owned() } else { self.to_string() }
     }
 
@@ -527,7 +527,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn redis_6_2_3_has_none_of_the_rules_unless_it_is_told_to() {
+    fn baseline_has_no_rules() {
         let version = Version::default();
         assert_eq!(
             (version.title().as_str(), Version::named("6.2.3")),
@@ -544,17 +544,17 @@ mod tests {
     }
 
     #[test]
-    fn a_release_has_the_rules_of_its_line() {
+    fn rules_depend_on_product_and_release() {
         let has = |name| Version::named(name).unwrap().has(Rule::VotesAreNotSpaced);
         assert!(has("valkey-8.1") && has("valkey-9.1"));
         assert!(!has("redis-7.0") && !has("redis-8.10"));
         let mixed = Version::named("valkey-9.1").unwrap().without(Rule::DelaysAreShort);
         assert_eq!(mixed.title(), "Valkey 9.1.2 -delays-are-short");
-        assert_eq!(mixed.told_to_clients(), "7.2.4");
+        assert_eq!(mixed.redis_compat_version(), "7.2.4");
     }
 
     #[test]
-    fn a_release_between_two_versions_is_like_the_one_with_its_rules() {
+    fn nearest_prefers_model_with_same_rules() {
         let name = |release| Version::nearest(release).0;
         for (known, version) in Version::ALL {
             assert_eq!(version.contradiction(), None, "{known}");
@@ -568,7 +568,7 @@ mod tests {
     }
 
     #[test]
-    fn every_rule_is_in_a_version_that_can_be_chosen_or_in_none() {
+    fn every_released_rule_is_in_a_modelled_version() {
         for &rule in Rule::ALL {
             assert_eq!(rule.versions().is_empty(), rule.is_in(NO_RELEASE), "{}", rule.name());
         }

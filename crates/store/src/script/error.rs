@@ -26,11 +26,11 @@ impl ScriptError {
 
     /// Creates an error prefixed with the caller's source location, like `luaL_error`.
     pub(super) fn located(lua: &Lua, text: &str) -> Error {
-        let place = lua.inspect_stack(1, |frame| {
+        let location = lua.inspect_stack(1, |frame| {
             let source = frame.source().short_src.map(|source| source.into_owned());
             Some(format!("{}:{}: ", source?, frame.current_line()?))
         });
-        ScriptError::plain(place.flatten().unwrap_or_default() + text)
+        ScriptError::plain(location.flatten().unwrap_or_default() + text)
     }
 
     /// Extracts the error from a Lua value, if it was raised by native code.

@@ -82,9 +82,9 @@ fn set_settings(lua: &Lua, table: &Table, settings: &Rc<Cell<JsonSettings>>) -> 
         let settings = Rc::clone(settings);
         let set = move |_: &Lua, value: Option<i64>| {
             let mut changed = settings.get();
-            let place = field(&mut changed);
-            *place = value.unwrap_or(*place);
-            let now = *place;
+            let setting = field(&mut changed);
+            *setting = value.unwrap_or(*setting);
+            let now = *setting;
             settings.set(changed);
             Ok(now)
         };

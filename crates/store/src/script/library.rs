@@ -7,7 +7,7 @@ use mlua::{Function, Lua, MultiValue, Result, Scope, Table, Value};
 
 use super::budget::{CALL_COST, COMMAND_COST};
 use super::error::ScriptError;
-use super::{Release, ScriptRun, TextUse, server};
+use super::{Release, ScriptRun, ScriptMode, server};
 use crate::keys::library::{FLAGS, LibraryFunction};
 use crate::rules::{ByRelease, Since};
 
@@ -22,13 +22,13 @@ pub fn is_name(name: &str) -> bool {
 }
 
 /// Returns the error if a function has an invalid or duplicate name.
-fn refusal(name: &str, is_there: bool, release: Release) -> Option<String> {
+fn refusal(name: &str, is_duplicate: bool, release: Release) -> Option<String> {
     let what = INVALID_NAME_SUBJECT.get(release);
     match is_name(name) {
         false => Some(format!(
             "ERR {what} names can only contain letters, numbers, or underscores(_) and must be at least one character long"
         )),
-        true => is_there.then(|| "ERR Function already exists in the library".to_owned()),
+        true => is_duplicate.then(|| "ERR Function already exists in the library".to_owned()),
     }
 }
 
@@ -48,8 +48,8 @@ impl ScriptRun<'_> {
             let mut registered = self.registered.borrow_mut();
             let bytes = function.name.len() + function.description.as_ref().map_or(0, Vec::len);
             self.budget.spend(COMMAND_COST + bytes * (4 + registered.len()))?;
-            let is_there = registered.iter().any(|other| other.name == function.name);
-            if let Some(refusal) = refusal(&function.name, is_there, self.call.release) {
+            let is_duplicate = registered.iter().any(|other| other.name == function.name);
+            if let Some(refusal) = refusal(&function.name, is_duplicate, self.call.release) {
                 return match VALIDATES_AFTER_LOADING.is_in(self.call.release) {
                     true => {
                         self.refusal.borrow_mut().get_or_insert(refusal);
@@ -64,7 +64,7 @@ impl ScriptRun<'_> {
         };
         redis.raw_set("register_function", scope.create_function(register)?)?;
         // Only log during FUNCTION LOAD, not when the library is reloaded for a call.
-        let is_loaded_by_client = self.call.goal == TextUse::Library;
+        let is_loaded_by_client = self.call.mode == ScriptMode::Library;
         let log = move |lua: &Lua, args: MultiValue| match is_loaded_by_client {
             true => self.log(lua, args),
             false => self.budget.spend(CALL_COST).map(|()| Value::Nil),
@@ -76,7 +76,7 @@ impl ScriptRun<'_> {
 
     /// Parses the arguments of `redis.register_function`, either positional or as a table.
     fn registration(&self, args: MultiValue) -> Result<(LibraryFunction, Function)> {
-        let own = format!("{}.register_function", self.own_name());
+        let own = format!("{}.register_function", self.api_name());
         let wrong = |text: String| Err(ScriptError::coded(format!("ERR {text}")));
         let args: Vec<Value> = args.into_iter().collect();
         let (function, callback) = match &args[..] {

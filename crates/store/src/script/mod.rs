@@ -64,12 +64,12 @@ pub trait ScriptHost {
     fn allows(&self, command: &Args) -> Result<bool, String>;
     fn log(&mut self, level: Level, text: &[u8]);
     /// Enables or disables replication of the script's subsequent writes.
-    fn set_replication(&mut self, goes: bool);
+    fn set_replication(&mut self, enabled: bool);
 }
 
 /// How a piece of Lua source is executed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TextUse {
+pub enum ScriptMode {
     /// Run it as an EVAL script.
     Script,
     /// Load it as a library and collect the functions it registers.
@@ -81,7 +81,7 @@ pub enum TextUse {
 /// A script invocation with its keys and arguments.
 #[derive(Debug, Clone, Copy)]
 pub struct ScriptCall<'a> {
-    pub goal: TextUse,
+    pub mode: ScriptMode,
     pub text: &'a [u8],
     /// The SHA1 digest shown in error messages, or the function name for FCALL.
     pub digest: &'a str,
@@ -116,7 +116,7 @@ struct ScriptRun<'a> {
     host: RefCell<&'a mut dyn ScriptHost>,
     random: &'a Cell<ScriptRandom>,
     /// True if the script has switched to RESP3 replies.
-    has_types: Cell<bool>,
+    uses_resp3: Cell<bool>,
     budget: Rc<ScriptBudget>,
     /// Addresses of the read-only tables.
     protected: RefCell<BTreeSet<usize>>,
@@ -128,12 +128,12 @@ struct ScriptRun<'a> {
 
 /// Checks the syntax of a script, and returns the compiler's message if it is invalid.
 pub fn check(text: &[u8]) -> Result<(), String> {
-    compile::check_syntax(text, TextUse::Script.chunk_name())
+    compile::check_syntax(text, ScriptMode::Script.chunk_name())
 }
 
-impl TextUse {
+impl ScriptMode {
     fn chunk_name(self) -> &'static str {
-        if self == TextUse::Script { "@user_script" } else { "@user_function" }
+        if self == ScriptMode::Script { "@user_script" } else { "@user_function" }
     }
 }
 
@@ -167,8 +167,8 @@ impl<'a> ScriptRun<'a> {
         host: &'a mut dyn ScriptHost,
         random: &'a Cell<ScriptRandom>,
     ) -> ScriptRun<'a> {
-        let kill_message = match (REWORDED_ERRORS.is_in(call.release), call.goal) {
-            (true, TextUse::Script) => "Script killed by user with SCRIPT KILL.",
+        let kill_message = match (REWORDED_ERRORS.is_in(call.release), call.mode) {
+            (true, ScriptMode::Script) => "Script killed by user with SCRIPT KILL.",
             (true, _) => "Script killed by user with FUNCTION KILL.",
             (false, _) => "Script killed by user with SCRIPT KILL...",
         };
@@ -176,7 +176,7 @@ impl<'a> ScriptRun<'a> {
             call,
             host: RefCell::new(host),
             random,
-            has_types: Cell::new(false),
+            uses_resp3: Cell::new(false),
             budget: Rc::new(ScriptBudget::new(call.work, kill_message)),
             protected: RefCell::default(),
             registered: RefCell::default(),
@@ -187,7 +187,7 @@ impl<'a> ScriptRun<'a> {
 
 impl ScriptRun<'_> {
     fn reply(&self) -> Reply {
-        stacker::grow(STACK_BYTES, || self.carry_out()).unwrap_or_else(|error| {
+        stacker::grow(STACK_BYTES, || self.execute()).unwrap_or_else(|error| {
             let error = ScriptError::from(&error);
             // Outside of a protected call, only a limit or a failed allocation raises an error.
             let _ = self.check_limits(error.text.as_bytes());
@@ -215,14 +215,14 @@ impl ScriptRun<'_> {
         self.budget.limit_heap(lua, host.heap_allowance(lua.used_memory() as u64))
     }
 
-    fn carry_out(&self) -> mlua::Result<Reply> {
+    fn execute(&self) -> mlua::Result<Reply> {
         let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::new())?;
         self.budget.install(&lua)?;
         self.share_memory(&lua)?;
         lua.scope(|scope| {
             let native = lua.create_table()?;
-            self.set_words(&lua, &native)?;
+            self.set_sandbox_options(&lua, &native)?;
             let locate = |lua: &Lua, error: Value| {
                 let message: LuaString = lua.unpack(self.caught(lua, error)?)?;
                 lua.create_string(stack::locate(lua, &message.as_bytes()))
@@ -252,19 +252,19 @@ impl ScriptRun<'_> {
             native.raw_set("setmetatable", set_metatable)?;
             native.raw_set("globals", server::globals(self, &lua, scope)?)?;
 
-            let goal = self.call.goal;
+            let mode = self.call.mode;
             let mut script =
-                match compile::metered(&lua, self.call.text, goal.chunk_name(), meters)? {
+                match compile::metered(&lua, self.call.text, mode.chunk_name(), meters)? {
                     Ok(script) => script,
-                    Err(mistake) if goal == TextUse::Script => return Ok(Reply::err(mistake)),
-                    Err(mistake) => {
-                        return Ok(Reply::err(format!("Error compiling function: {mistake}")));
+                    Err(error) if mode == ScriptMode::Script => return Ok(Reply::err(error)),
+                    Err(error) => {
+                        return Ok(Reply::err(format!("Error compiling function: {error}")));
                     }
                 };
             let (protected_call, open): (Function, Function) = SANDBOX.load(&lua)?.call(native)?;
             let describe = |lua: &Lua, error: Value| Ok(self.describe(lua, &error));
             let describe = scope.create_function(describe)?;
-            if goal != TextUse::Script {
+            if mode != ScriptMode::Script {
                 let callbacks = lua.create_table()?;
                 let api = self.library_api(&lua, scope, &callbacks)?;
                 let load = open.call((script, api, callbacks, self.call.digest))?;
@@ -277,7 +277,7 @@ impl ScriptRun<'_> {
             }
             Ok(match outcome {
                 (true, value) => {
-                    values::reply(&lua, &value, self.call.release, self.has_types.get())?
+                    values::reply(&lua, &value, self.call.release, self.uses_resp3.get())?
                 }
                 _ if self.budget.is_out_of_memory() => Reply::err(OUT_OF_MEMORY),
                 (false, Value::String(error)) => {
@@ -307,14 +307,14 @@ impl ScriptRun<'_> {
     }
 
     /// Passes the release-specific settings and the call's arguments to the sandbox.
-    fn set_words(&self, lua: &Lua, native: &Table) -> mlua::Result<()> {
+    fn set_sandbox_options(&self, lua: &Lua, native: &Table) -> mlua::Result<()> {
         let release = self.call.release;
         let mut removed = vec!["dofile", "loadfile", "require", "module", "package"];
         if STRICT_SANDBOX.is_in(release) {
             removed.extend(["getfenv", "setfenv", "newproxy", "print"]);
         }
         native.raw_set("removed", removed)?;
-        if self.call.goal == TextUse::Function {
+        if self.call.mode == ScriptMode::Function {
             native.raw_set("keys", server::sequence(lua, self.call.keys)?)?;
             native.raw_set("arguments", server::sequence(lua, self.call.arguments)?)?;
         }
@@ -394,7 +394,7 @@ impl ScriptRun<'_> {
 
     /// Formats an uncaught script error for the client.
     fn describe(&self, lua: &Lua, error: &Value) -> String {
-        let place = stack::error_place(lua);
+        let location = stack::error_location(lua);
         let text = match (ScriptError::of(error), error) {
             (Some(own), _) => own,
             (None, Value::String(text)) => {
@@ -407,15 +407,15 @@ impl ScriptRun<'_> {
         };
         let _ = self.check_limits(text.text.as_bytes());
         let digest = self.call.digest;
-        if self.call.goal == TextUse::Library {
+        if self.call.mode == ScriptMode::Library {
             let code = if text.is_coded { "" } else { "ERR " };
             return format!("ERR Error registering functions: {code}{}", text.text);
         }
         if !STRUCTURED_ERRORS.is_in(self.call.release) {
-            let place =
-                if matches!(error, Value::Table(_) | Value::Nil) { HANDLER } else { &place };
+            let location =
+                if matches!(error, Value::Table(_) | Value::Nil) { HANDLER } else { &location };
             return format!(
-                "ERR Error running script (call to f_{digest}): {place}: {}",
+                "ERR Error running script (call to f_{digest}): {location}: {}",
                 text.text
             );
         }
@@ -424,7 +424,7 @@ impl ScriptRun<'_> {
             true => String::new(),
             false => format!("{digest}, "),
         };
-        format!("{code}{} script: {script}on {place}.", text.text)
+        format!("{code}{} script: {script}on {location}.", text.text)
     }
 
     /// Formats an error value that is not a string.

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_written_as_c_writes_them() {
+    fn general_matches_printf() {
         for (number, digits, text) in [
             (1.5, 17, "1.5"),
             (0.1, 17, "0.10000000000000001"),
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_integer_can_be_becomes_the_smallest() {
+    fn out_of_range_truncates_to_i64_min() {
         assert_eq!((truncated(-3.99), truncated(1e300)), (-3, i64::MIN));
         assert_eq!(truncated(f64::NAN), i64::MIN);
     }

@@ -39,14 +39,14 @@ impl<'a> PackedFormat<'a> {
         Ok(PackedFormat { lua, function, rest: format, is_little: true, alignment: 1 })
     }
 
-    fn count(&mut self, usual: usize) -> Result<usize> {
+    fn count(&mut self, default: usize) -> Result<usize> {
         let digits = self.rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
         let (number, rest) = self.rest.split_at(digits);
         self.rest = rest;
         let digit =
             |number: i32, byte: &u8| number.checked_mul(10)?.checked_add((byte - b'0').into());
         match number.iter().try_fold(0, digit) {
-            Some(count) => Ok(if digits == 0 { usual } else { count as usize }),
+            Some(count) => Ok(if digits == 0 { default } else { count as usize }),
             None => Err(ScriptError::located(self.lua, "integral size overflow")),
         }
     }

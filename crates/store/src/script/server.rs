@@ -5,7 +5,7 @@ use mlua::{Lua, MultiValue, Result, Scope, Table, Value};
 use super::budget::{self, COMMAND_COST, COPIED_BYTES, VALUE_COST};
 use super::error::ScriptError;
 use super::numbers::general;
-use super::{Release, STRUCTURED_ERRORS, ScriptRun, TextUse, values};
+use super::{Release, STRUCTURED_ERRORS, ScriptRun, ScriptMode, values};
 use crate::keys::footprint::Footprint;
 use crate::resp::Args;
 use crate::resp3::Reply;
@@ -68,7 +68,7 @@ pub(super) fn globals<'scope, 'env: 'scope>(
 ) -> Result<Table> {
     let globals = lua.create_table()?;
     // Functions receive keys and arguments as parameters instead.
-    if run.call.goal == TextUse::Script {
+    if run.call.mode == ScriptMode::Script {
         globals.raw_set("KEYS", sequence(lua, run.call.keys)?)?;
         globals.raw_set("ARGV", sequence(lua, run.call.arguments)?)?;
     }
@@ -152,15 +152,15 @@ impl ScriptRun<'_> {
         if STRUCTURED_ERRORS.is_in(self.call.release) {
             return format!("ERR {text}");
         }
-        let place = lua.inspect_stack(1, |frame| {
+        let location = lua.inspect_stack(1, |frame| {
             let line = frame.current_line().map_or(-1, |line| line as i64);
             format!("{}: {line}: ", frame.source().source.unwrap_or_default())
         });
-        place.unwrap_or_default() + text
+        location.unwrap_or_default() + text
     }
 
     /// Creates an API error that has no source line, even in Redis 6.2.
-    fn mistake(&self, text: &str) -> mlua::Error {
+    fn api_error(&self, text: &str) -> mlua::Error {
         match STRUCTURED_ERRORS.is_in(self.call.release) {
             true => ScriptError::coded(format!("ERR {text}")),
             false => ScriptError::plain(text),
@@ -170,7 +170,7 @@ impl ScriptRun<'_> {
     /// Implements `redis.call` and `redis.pcall`.
     fn call(&self, lua: &Lua, args: MultiValue, raises: bool) -> Result<Value> {
         self.charge_copy(lua, &args)?;
-        let command = self.words(&args);
+        let command = self.command_args(&args);
         // mlua can refer to only 8,000 values at once, and the reply needs some of them.
         drop(args);
         self.share_memory(lua)?;
@@ -183,7 +183,7 @@ impl ScriptRun<'_> {
         }
         let (error, is_coded) = match reply {
             Ok(Reply::Error(error)) => (error, true),
-            Ok(reply) if self.has_types.get() => return values::to_lua(lua, reply, &Value::Nil),
+            Ok(reply) if self.uses_resp3.get() => return values::to_lua(lua, reply, &Value::Nil),
             Ok(reply) => {
                 return values::to_lua(lua, reply.into_resp2().into(), &Value::Boolean(false));
             }
@@ -204,7 +204,7 @@ impl ScriptRun<'_> {
     }
 
     /// Converts Lua arguments to a command.
-    fn words(&self, args: &MultiValue) -> std::result::Result<Args, String> {
+    fn command_args(&self, args: &MultiValue) -> std::result::Result<Args, String> {
         let release = self.call.release;
         if args.is_empty() {
             return Err(NO_ARGUMENTS.get(release).to_owned());
@@ -240,7 +240,7 @@ impl ScriptRun<'_> {
         let text =
             args.front().map(|value| lua.coerce_string(value.clone())).transpose()?.flatten();
         let (Some(text), 1) = (text, args.len()) else {
-            return Err(self.mistake("wrong number of arguments"));
+            return Err(self.api_error("wrong number of arguments"));
         };
         self.budget.spend(COMMAND_COST + text.as_bytes().len())?;
         let digest = crate::keys::digest::of_script(&text.as_bytes());
@@ -248,7 +248,7 @@ impl ScriptRun<'_> {
     }
 
     /// Returns the name of the API table in error messages.
-    pub(super) fn own_name(&self) -> &'static str {
+    pub(super) fn api_name(&self) -> &'static str {
         if HAS_SERVER_API.is_in(self.call.release) { "server" } else { "redis" }
     }
 
@@ -263,11 +263,11 @@ impl ScriptRun<'_> {
             return Err(self.log_needs_more());
         }
         let Some(level) = lua.coerce_integer(level.clone())? else {
-            return Err(self.mistake("First argument must be a number (log level)."));
+            return Err(self.api_error("First argument must be a number (log level)."));
         };
         let Some((_, level)) = usize::try_from(level).ok().and_then(|level| LEVELS.get(level))
         else {
-            return Err(self.mistake(INVALID_LEVEL.get(self.call.release)));
+            return Err(self.api_error(INVALID_LEVEL.get(self.call.release)));
         };
         let words = words.iter().filter_map(|word| lua.coerce_string(word.clone()).ok().flatten());
         let words: Vec<Vec<u8>> = words.map(|word| word.as_bytes().to_vec()).collect();
@@ -276,18 +276,18 @@ impl ScriptRun<'_> {
     }
 
     fn log_needs_more(&self) -> mlua::Error {
-        self.mistake(&format!("{}.log() requires two arguments or more.", self.own_name()))
+        self.api_error(&format!("{}.log() requires two arguments or more.", self.api_name()))
     }
 
     /// Implements `redis.setresp`.
     fn set_protocol(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
         let (Some(version), 1) = (args.front(), args.len()) else {
-            let text = format!("{}.setresp() requires one argument.", self.own_name());
-            return Err(self.mistake(&text));
+            let text = format!("{}.setresp() requires one argument.", self.api_name());
+            return Err(self.api_error(&text));
         };
         match lua.coerce_integer(version.clone())? {
-            Some(version @ (2 | 3)) => self.has_types.set(version == 3),
-            _ => return Err(self.mistake("RESP version must be 2 or 3.")),
+            Some(version @ (2 | 3)) => self.uses_resp3.set(version == 3),
+            _ => return Err(self.api_error("RESP version must be 2 or 3.")),
         }
         Ok(Value::Nil)
     }
@@ -300,7 +300,7 @@ impl ScriptRun<'_> {
                 self.host.borrow_mut().set_replication(flags & 2 != 0);
                 Ok(Value::Nil)
             }
-            _ => Err(self.mistake(
+            _ => Err(self.api_error(
                 "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
             )),
         }
@@ -310,8 +310,8 @@ impl ScriptRun<'_> {
     fn allows(&self, lua: &Lua, args: &MultiValue) -> Result<bool> {
         self.budget.spend(budget::call_cost(args))?;
         self.charge_copy(lua, args)?;
-        let command = self.words(args);
+        let command = self.command_args(args);
         let allowed = command.and_then(|command| self.host.borrow().allows(&command));
-        allowed.map_err(|text| self.mistake(&text))
+        allowed.map_err(|text| self.api_error(&text))
     }
 }

@@ -47,7 +47,7 @@ fn frames(lua: &Lua) -> impl Iterator<Item = CallFrame> {
 }
 
 /// Returns the source and line where the current error was raised.
-pub(super) fn error_place(lua: &Lua) -> String {
+pub(super) fn error_location(lua: &Lua) -> String {
     let (mut may_be_native, mut in_sandbox) = (true, false);
     for frame in frames(lua) {
         in_sandbox |= frame.is_sandbox();

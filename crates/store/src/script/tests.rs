@@ -42,8 +42,8 @@ const REDIS_7: Release = Release::Redis(7, 0, 15);
 const WORK: u64 = 5_000_000;
 
 fn execute(text: &str, release: Release, work: u64, heap: u64) -> (Reply, ScriptEnding) {
-    let (goal, text) = (TextUse::Script, text.as_bytes());
-    let call = ScriptCall { goal, text, digest: "", keys: &[], arguments: &[], release, work };
+    let (goal, text) = (ScriptMode::Script, text.as_bytes());
+    let call = ScriptCall { mode: goal, text, digest: "", keys: &[], arguments: &[], release, work };
     run(call, &mut Echo { heap_allowance: heap }, &Cell::new(ScriptRandom::seeded(0)))
 }
 
@@ -179,8 +179,8 @@ fn a_single_expensive_operation_is_endless() {
 #[test]
 fn a_library_body_has_the_same_budget() {
     let text = b"local s = 'a' s = s:rep(60) s:find(('a*'):rep(30) .. 'b')";
-    let (goal, release, work) = (TextUse::Library, REDIS_7, WORK);
-    let call = ScriptCall { goal, text, digest: "", keys: &[], arguments: &[], release, work };
+    let (goal, release, work) = (ScriptMode::Library, REDIS_7, WORK);
+    let call = ScriptCall { mode: goal, text, digest: "", keys: &[], arguments: &[], release, work };
     let random = Cell::new(ScriptRandom::seeded(0));
     let (functions, ending) = functions_of(call, &mut Echo { heap_allowance: u64::MAX }, &random);
     assert_eq!((functions.is_err(), ending), (true, ScriptEnding::Endless));
@@ -380,7 +380,7 @@ fn extreme_arguments_of_the_bundled_libraries_are_safe() {
 }
 
 #[test]
-fn scripts_see_nothing_of_the_machine() {
+fn scripts_cannot_observe_the_host() {
     let text = "local a, b = {}, {} \
         return {tostring(a), tostring(b), tostring(a), collectgarbage('count')}";
     let Reply::Array(parts) = eval(text) else { panic!("expected an array") };

@@ -141,7 +141,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn runs_say_what_each_slot_would(assignments in assignments()) {
+        fn ranges_match_per_slot_model(assignments in assignments()) {
             let (owners, plain) = play(&assignments);
             for slot in Slot::all() {
                 prop_assert_eq!(owners.owner(slot), plain[slot.index()]);
@@ -153,7 +153,7 @@ mod tests {
         }
 
         #[test]
-        fn changes_lead_from_one_to_the_other(old in assignments(), new in assignments()) {
+        fn applying_changes_reproduces_the_target(old in assignments(), new in assignments()) {
             let ((mut old, plain), (new, _)) = (play(&old), play(&new));
             for OwnedRun { first, last, owner: (from, to) } in old.changes(&new) {
                 prop_assert!(first.up_to(last).all(|slot| plain[slot.index()] == from));

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_printed_as_real_servers_print_them() {
+    fn formatting_matches_redis() {
         for (number, old, new) in [
             (1.1, "1.1000000000000001", "1.1"),
             (3.0, "3", "3"),
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_out_of_range_is_no_score_but_may_be_an_end() {
+    fn only_lax_parsing_accepts_out_of_range() {
         for text in ["1e400", "-1e400", "1e-400"] {
             assert_eq!(parse(text.as_bytes()), None, "{text}");
             assert!(parse_lax(text.as_bytes()).is_some(), "{text}");

@@ -16,18 +16,18 @@ pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
             continue;
         }
         let Some((&byte, tail)) = text.split_first() else { return pattern.is_empty() };
-        if let Some(rest) = one(pattern, byte) {
+        if let Some(rest) = match_one(pattern, byte) {
             (pattern, text) = (rest, tail);
             continue;
         }
-        let Some((behind, [_, tail @ ..])) = last_star else { return false };
-        (pattern, text) = (behind, tail);
+        let Some((after_star, [_, tail @ ..])) = last_star else { return false };
+        (pattern, text) = (after_star, tail);
         last_star = Some((pattern, text));
     }
 }
 
 /// Matches `byte` against the first element of the pattern, and returns the rest of the pattern.
-fn one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
+fn match_one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     let (hit, rest) = match pattern {
         [] => (false, pattern),
         [b'[', rest @ ..] => class(rest, byte),
@@ -86,7 +86,7 @@ mod tests {
             }
             (_, []) => false,
             (_, [byte, tail @ ..]) => {
-                one(pattern, *byte).is_some_and(|rest| matches_by_trying_all(rest, tail))
+                match_one(pattern, *byte).is_some_and(|rest| matches_by_trying_all(rest, tail))
             }
         }
     }
@@ -94,7 +94,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(2_000))]
         #[test]
-        fn a_pattern_matches_what_its_definition_says(
+        fn matches_agrees_with_reference(
             pattern in "[ab*?\\[\\]^\\\\-]{0,9}",
             text in "[ab*\\]-]{0,9}",
         ) {
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn many_stars_take_no_longer_than_one() {
+    fn many_stars_do_not_backtrack_exponentially() {
         let text = "master ".repeat(1_000);
         assert!(!matches("*master".repeat(50).as_bytes(), (text.clone() + "fail").as_bytes()));
         assert!(matches(("*master".repeat(50) + "*").as_bytes(), text.as_bytes()));

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_look_like_the_servers_13_1() {
+    fn date_format_matches_redis_13_1() {
         let wall = Wall(1_622_090_678_997_321);
         assert_eq!(LogDate(wall).to_string(), "27 May 2021 04:44:38.997");
         assert_eq!(LogDate(Wall(0)).to_string(), "01 Jan 1970 00:00:00.000");

@@ -88,9 +88,9 @@ impl LongDouble {
                 exponent += 1;
             }
         }
-        let is_in_reach = EXPONENTS.contains(&(exponent + kept.bits() as i64 - 1));
+        let is_in_range = EXPONENTS.contains(&(exponent + kept.bits() as i64 - 1));
         let mantissa = kept.iter_u64_digits().next().unwrap_or(0);
-        (mantissa == 0 || is_in_reach).then_some(LongDouble { is_negative, mantissa, exponent })
+        (mantissa == 0 || is_in_range).then_some(LongDouble { is_negative, mantissa, exponent })
     }
 
     /// Returns the sum, or `None` on overflow.
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_are_those_of_a_real_server() {
+    fn sums_match_redis() {
         for (one, other, sum) in [
             ("10.50", "0.1", "10.6"),
             ("5.6", "5.0e3", "5005.60000000000000009"),
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_a_greatest_and_a_least_number() {
+    fn out_of_range_values_are_rejected() {
         let parse = |text: &str| LongDouble::parse(text.as_bytes());
         assert!(number("1e4000").print().starts_with("99999999999999999999654638730996"));
         assert_eq!(number("1e-4000").print(), "0");

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn units_of_memory_are_decimal_without_a_b_and_binary_with_one() {
+    fn memory_units_match_memtoll() {
         assert_eq!(parse_bytes("1k"), Some(1_000));
         assert_eq!(parse_bytes("2MB"), Some(2 << 20));
         assert_eq!(parse_bytes("7"), Some(7));
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_limit_is_a_whole_number_word_for_word() {
+    fn timeouts_reject_trailing_text() {
         for (text, millis) in
             [("0", 0), ("1.5", 1_500), ("-2", -2_000), (".25", 250), ("3.", 3_000), ("0.0009", 0)]
         {

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn double_quotes_know_escapes_and_single_quotes_do_not_18_4() {
+    fn only_double_quotes_support_escapes_18_4() {
         assert_eq!(
             split(r#"set "a \"b\"\n" 'it\'s \n'"#).unwrap(),
             ["set", "a \"b\"\n", "it's \\n"]

@@ -2,19 +2,19 @@
 
 use std::net::IpAddr;
 
-use crate::diagnosis::{Diagnosis, Trouble};
+use crate::diagnosis::{Diagnosis, Problem};
 use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 
 /// The minimum number of masters that keeps a quorum after losing one.
-pub(super) const FEWEST_MASTERS: usize = 3;
+pub(super) const MIN_MASTERS: usize = 3;
 
 impl Diagnosis {
-    pub(super) fn layout(&self) -> Vec<Trouble> {
+    pub(super) fn layout(&self) -> Vec<Problem> {
         let hosts = self.hosts();
         let mut troubles = match (hosts.first(), hosts.len()) {
-            (Some(host), 1) => vec![Trouble::OneHost(*host)],
+            (Some(host), 1) => vec![Problem::OneHost(*host)],
             _ => self.masters_on_one_host().into_iter().collect(),
         };
         let ids =
@@ -35,40 +35,40 @@ impl Diagnosis {
             |node: &&ListedNode| node.is_up && node.master().is_none() && node.slots().is_none();
         let empty = self.cluster().nodes.iter().filter(is_empty);
         let (bare, down, empty) = (ids(bare.collect()), ids(down.collect()), ids(empty.collect()));
-        troubles.extend((!bare.is_empty()).then_some(Trouble::NoReplica(bare)));
-        let is_without_heir = |master: &&ListedNode| {
+        troubles.extend((!bare.is_empty()).then_some(Problem::NoReplica(bare)));
+        let cannot_fail_over = |master: &&ListedNode| {
             let mut replicas = self.replicas(master.id);
             master.is_up
                 && !self.held_back(&[master.id]).is_empty()
                 && replicas.all(|it| it.never_takes_over)
         };
-        let without_heir = ids(self.shards().filter(is_without_heir).collect());
-        troubles.extend((!without_heir.is_empty()).then_some(Trouble::NoFailover(without_heir)));
+        let no_failover = ids(self.shards().filter(cannot_fail_over).collect());
+        troubles.extend((!no_failover.is_empty()).then_some(Problem::NoFailover(no_failover)));
         if hosts.len() > 1 {
             let of_one_host = self.shards().filter(|master| {
                 let mut hosts =
                     self.replicas(master.id).map(|replica| replica.address.ip()).peekable();
                 hosts.peek().is_some() && hosts.all(|host| host == master.address.ip())
             });
-            troubles.extend(of_one_host.map(|master| Trouble::ReplicasOnItsHost(master.id)));
+            troubles.extend(of_one_host.map(|master| Problem::ReplicasOnItsHost(master.id)));
         }
-        troubles.extend((!down.is_empty()).then_some(Trouble::Down(down)));
-        troubles.extend((!empty.is_empty()).then_some(Trouble::Empty(empty)));
+        troubles.extend((!down.is_empty()).then_some(Problem::Down(down)));
+        troubles.extend((!empty.is_empty()).then_some(Problem::Empty(empty)));
         let leftovers = self.survey.leftovers.clone();
-        troubles.extend((!leftovers.is_empty()).then_some(Trouble::Leftovers(leftovers)));
+        troubles.extend((!leftovers.is_empty()).then_some(Problem::Leftovers(leftovers)));
         troubles
     }
 
     /// Finds a host whose failure would leave the masters without a quorum.
-    fn masters_on_one_host(&self) -> Option<Trouble> {
+    fn masters_on_one_host(&self) -> Option<Problem> {
         let of = self.shards().count();
         let on = |host: IpAddr| self.shards().filter(move |node| node.address.ip() == host);
         let host = self.hosts().into_iter().max_by_key(|host| on(*host).count())?;
         let masters: Vec<NodeId> = on(host).map(|node| node.id).collect();
-        if of < FEWEST_MASTERS {
-            return Some(Trouble::FewMasters(self.shards().map(|node| node.id).collect()));
+        if of < MIN_MASTERS {
+            return Some(Problem::FewMasters(self.shards().map(|node| node.id).collect()));
         }
-        (of - masters.len() < majority(of)).then_some(Trouble::MastersOnOneHost {
+        (of - masters.len() < majority(of)).then_some(Problem::MastersOnOneHost {
             host,
             masters,
             of,

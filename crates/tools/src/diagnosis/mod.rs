@@ -6,7 +6,7 @@
 //!
 //! The addresses in a listing are never contacted.
 
-mod beliefs;
+mod views;
 mod layout;
 mod owners;
 mod remedies;
@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use sim_scenario::listing::{
-    ClusterSurvey, ListedCluster, ListedNode, Mistake, NodeListing, Origin,
+    ClusterSurvey, ListedCluster, ListedNode, ListingError, NodeListing, Origin,
 };
 use sim_store::id::NodeId;
 use sim_store::rules::Version;
@@ -38,7 +38,7 @@ pub struct Diagnosis {
 /// A problem and its suggested remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    pub trouble: Trouble,
+    pub trouble: Problem,
     /// The remedy, or `None` if none of those tested resolved the problem.
     pub remedy: Option<Remedy>,
     /// The error that prevented a remedy from being tested.
@@ -47,7 +47,7 @@ pub struct Finding {
 
 /// A problem in a cluster. The variants are ordered from most to least severe.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Trouble {
+pub enum Problem {
     /// So many masters are down that the rest cannot form a quorum to elect replicas.
     NoMajority {
         down: Vec<NodeId>,
@@ -89,7 +89,7 @@ pub enum Trouble {
         unknown: Vec<NodeId>,
     },
     /// Slots are still in the migrating or importing state.
-    OpenSlots(Vec<Move>),
+    OpenSlots(Vec<OpenSlotMove>),
     /// All nodes are on one host.
     OneHost(IpAddr),
     /// Only one or two masters own slots, so losing one of them loses the quorum.
@@ -117,7 +117,7 @@ pub enum Trouble {
 
 /// An open slot: one that is migrating, importing, or both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Move {
+pub struct OpenSlotMove {
     pub slot: Slot,
     /// The node on which the slot is migrating.
     pub from: Option<NodeId>,
@@ -128,14 +128,14 @@ pub struct Move {
 /// A remedy that resolved a problem in simulation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remedy {
-    pub way: Way,
+    pub way: RemedyKind,
     /// The shell commands to run.
     pub commands: Vec<String>,
 }
 
 /// The kind of action that a remedy takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Way {
+pub enum RemedyKind {
     /// Do nothing; the problem resolves itself.
     Wait,
     /// Get another node's listing before deciding.
@@ -176,7 +176,7 @@ impl Diagnosis {
     ///
     /// # Errors
     /// Returns an error if a text is not a listing, or if the listings describe different clusters.
-    pub fn read(texts: &[(usize, &str)]) -> Result<Diagnosis, Vec<Mistake>> {
+    pub fn read(texts: &[(usize, &str)]) -> Result<Diagnosis, Vec<ListingError>> {
         let (survey, views) = sim_scenario::listing::survey(texts)?;
         let origin = texts.iter().find_map(|(_, text)| Origin::of(text));
         let version = origin.map_or_else(Version::newest, Origin::version);
@@ -205,7 +205,7 @@ impl Diagnosis {
 
     /// Returns the number of listings.
     #[must_use]
-    pub fn asked(&self) -> usize {
+    pub fn listing_count(&self) -> usize {
         self.views.len()
     }
 
@@ -227,9 +227,9 @@ impl Diagnosis {
 
     /// Returns all problems, most severe first.
     #[must_use]
-    pub fn troubles(&self) -> Vec<Trouble> {
-        let beliefs = [self.suspicions(), self.disagreements()].concat();
-        [self.service(), beliefs, self.open_slots(), self.layout()].concat()
+    pub fn troubles(&self) -> Vec<Problem> {
+        let view_problems = [self.suspicions(), self.disagreements()].concat();
+        [self.service(), view_problems, self.open_slots(), self.layout()].concat()
     }
 
     /// Returns all problems with their tested remedies.
@@ -244,7 +244,7 @@ impl Diagnosis {
         self.with_remedies(self.service())
     }
 
-    fn with_remedies(&self, troubles: Vec<Trouble>) -> Vec<Finding> {
+    fn with_remedies(&self, troubles: Vec<Problem>) -> Vec<Finding> {
         let finding = |trouble| match self.remedy(&trouble).transpose() {
             Ok(remedy) => Finding { trouble, remedy, error: None },
             Err(error) => Finding { trouble, remedy: None, error: Some(error) },
@@ -262,7 +262,7 @@ impl Diagnosis {
     #[must_use]
     pub fn name(&self, id: NodeId) -> String {
         let known = self.node(id).filter(|_| !self.survey.lost.contains(&id));
-        known.map_or_else(|| format!("{}...", &id.to_string()[..8]), ListedNode::called)
+        known.map_or_else(|| format!("{}...", &id.to_string()[..8]), ListedNode::display_name)
     }
 
     /// Returns the masters that own slots.

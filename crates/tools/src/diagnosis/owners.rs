@@ -1,7 +1,7 @@
 //! Remedies for slots that have no owner, or a different owner in different listings.
 
 use crate::diagnosis::trial::{MINUTE, Tested, wait_or};
-use crate::diagnosis::{Diagnosis, Way};
+use crate::diagnosis::{Diagnosis, RemedyKind};
 use sim_scenario::argv;
 use sim_scenario::condition::Condition;
 use sim_scenario::listing::ListedNode;
@@ -27,28 +27,28 @@ impl Diagnosis {
     /// real owner then has to bump its epoch.
     pub(super) fn agree(&self, slots: &SlotSet) -> Tested {
         let slot = slots.iter().next()?;
-        let has_it = |node: &&ListedNode| node.slots().is_some_and(|slots| slots.contains(slot));
-        let owner = self.shards().find(has_it)?;
-        wait_or(self.mistaken(slot, owner, false), self.mistaken(slot, owner, true))
+        let owns_slot = |node: &&ListedNode| node.slots().is_some_and(|slots| slots.contains(slot));
+        let owner = self.shards().find(owns_slot)?;
+        wait_or(self.test_wrong_owner(slot, owner, false), self.test_wrong_owner(slot, owner, true))
     }
 
     /// Simulates a node that assigns a slot to the wrong master. If that master has a greater
     /// epoch, the remedy is for the real owner to bump its own.
-    fn mistaken(&self, slot: Slot, owner: &ListedNode, is_greater: bool) -> Tested {
+    fn test_wrong_owner(&self, slot: Slot, owner: &ListedNode, is_greater: bool) -> Tested {
         let others = || self.shards().filter(|node| node.id != owner.id);
-        let believed = match is_greater {
+        let wrong_owner = match is_greater {
             true => others().max_by_key(|node| node.config_epoch)?,
             false => others().min_by_key(|node| node.config_epoch)?,
         };
-        let mistaken = others().find(|node| node.id != believed.id)?;
+        let stale_node = others().find(|node| node.id != wrong_owner.id)?;
         let bump = |node: &ListedNode| RedisCli::to(node.address, argv!["cluster", "bumpepoch"]);
-        self.test(if is_greater { Way::Claim } else { Way::Wait }, &self.healthy(), &|trial| {
+        self.test(if is_greater { RemedyKind::Claim } else { RemedyKind::Wait }, &self.healthy(), &|trial| {
             if is_greater {
-                trial.script.push(bump(believed));
+                trial.script.push(bump(wrong_owner));
                 trial.wait(5);
             }
-            let assign = argv!["cluster", "setslot", slot, "node", believed.id];
-            trial.script.push(RedisCli::to(mistaken.address, assign));
+            let assign = argv!["cluster", "setslot", slot, "node", wrong_owner.id];
+            trial.script.push(RedisCli::to(stale_node.address, assign));
             trial.wait(20);
             if is_greater {
                 trial.fix(bump(owner));
@@ -62,7 +62,7 @@ impl Diagnosis {
     pub(super) fn add_slots(&self, slots: &SlotSet) -> Tested {
         let owned = |node: &&ListedNode| node.slots().map_or(0, SlotSet::len);
         let master = self.shards().filter(|node| node.is_up).min_by_key(owned)?;
-        self.test(Way::AddSlots, &self.healthy(), &|trial| {
+        self.test(RemedyKind::AddSlots, &self.healthy(), &|trial| {
             // Remove the slots from their owner first, or it would announce them again.
             let others = self.cluster().nodes.iter().filter(|node| node.slots().is_none());
             for node in self.shards().chain(others) {

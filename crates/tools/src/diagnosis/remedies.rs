@@ -3,58 +3,58 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use crate::diagnosis::layout::FEWEST_MASTERS;
+use crate::diagnosis::layout::MIN_MASTERS;
 use crate::diagnosis::spread;
 use crate::diagnosis::trial::{MINUTE, RemedyTrial, Tested, either, wait_or};
-use crate::diagnosis::{Diagnosis, Move, Remedy, Trouble, Way};
+use crate::diagnosis::{Diagnosis, OpenSlotMove, Remedy, Problem, RemedyKind};
 use sim_scenario::argv;
-use sim_scenario::condition::{Comparison, Condition, Field, Operand, Sight};
+use sim_scenario::condition::{Comparison, Condition, Field, Operand, PeerStatus};
 use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole};
 use sim_scenario::step::{ProcessAction, RedisCli, Step};
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 
 /// The number of seconds to wait for the CLUSTER FORGET blacklist to expire.
-const FORGOTTEN: u64 = 61;
+const BLACKLIST_SECS: u64 = 61;
 /// The number of seconds to wait for gossip to spread a new node.
-const SETTLED: u64 = 5;
+const GOSSIP_SECS: u64 = 5;
 /// The placeholder address of a server that the operator has yet to add.
 const NEWCOMER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(198, 19, 255, 1)), 6_379);
 
 impl Diagnosis {
-    pub(super) fn remedy(&self, trouble: &Trouble) -> Tested {
+    pub(super) fn remedy(&self, trouble: &Problem) -> Tested {
         match trouble {
-            Trouble::NoMajority { down, of } => {
+            Problem::NoMajority { down, of } => {
                 let missing = majority(*of) - (of - down.len());
                 let all = || self.take_over(down, down.len());
                 either(either(self.take_over(down, missing), all), || self.start(down))
             }
-            Trouble::NoHeir(masters) => self.start(&self.with_dead_replicas(masters)),
-            Trouble::Down(down) => self.start(down),
-            Trouble::NotReplacedYet(down) => {
-                let by_itself = self.after_loss_of(down, Way::Wait, &[]);
+            Problem::NoHeir(masters) => self.start(&self.with_dead_replicas(masters)),
+            Problem::Down(down) => self.start(down),
+            Problem::NotReplacedYet(down) => {
+                let by_itself = self.after_loss_of(down, RemedyKind::Wait, &[]);
                 wait_or(by_itself, self.take_over(down, down.len()))
             }
-            Trouble::HeldBack(down) => {
-                self.after_loss_of(down, Way::Promote, &self.failovers(down, "force"))
+            Problem::HeldBack(down) => {
+                self.after_loss_of(down, RemedyKind::Promote, &self.failovers(down, "force"))
             }
-            Trouble::LostAddress(id) => self.find_again(*id),
-            Trouble::Unowned(slots) => self.add_slots(slots),
-            Trouble::Suspected { asked, suspects } => self.ask_another(*asked, suspects),
-            Trouble::TwoOwners { slots, .. } => self.agree(slots),
-            Trouble::Stranger { asked, unknown } => self.meet(*asked, unknown),
-            Trouble::OpenSlots(moves) => self.fix(moves),
-            Trouble::OneHost(_) | Trouble::CutLink { .. } => None,
-            Trouble::FewMasters(masters) => self.more_masters(masters),
-            Trouble::MastersOnOneHost { host, of, .. } => self.spread(*host, *of),
-            Trouble::NoReplica(masters) if self.may_hide_replicas() => {
+            Problem::LostAddress(id) => self.find_again(*id),
+            Problem::Unowned(slots) => self.add_slots(slots),
+            Problem::Suspected { asked, suspects } => self.ask_another(*asked, suspects),
+            Problem::TwoOwners { slots, .. } => self.agree(slots),
+            Problem::Stranger { asked, unknown } => self.meet(*asked, unknown),
+            Problem::OpenSlots(moves) => self.fix(moves),
+            Problem::OneHost(_) | Problem::CutLink { .. } => None,
+            Problem::FewMasters(masters) => self.more_masters(masters),
+            Problem::MastersOnOneHost { host, of, .. } => self.spread(*host, *of),
+            Problem::NoReplica(masters) if self.may_hide_replicas() => {
                 self.ask_another(None, masters)
             }
-            Trouble::NoReplica(masters) => self.give_replicas(masters),
-            Trouble::NoFailover(masters) => self.allow_failover(masters),
-            Trouble::ReplicasOnItsHost(master) => self.swap_replicas(*master),
-            Trouble::Empty(masters) => self.employ(masters),
-            Trouble::Leftovers(nodes) => self.forget(nodes),
+            Problem::NoReplica(masters) => self.give_replicas(masters),
+            Problem::NoFailover(masters) => self.allow_failover(masters),
+            Problem::ReplicasOnItsHost(master) => self.swap_replicas(*master),
+            Problem::Empty(masters) => self.use_empty_masters(masters),
+            Problem::Leftovers(nodes) => self.forget(nodes),
         }
     }
 
@@ -83,11 +83,11 @@ impl Diagnosis {
         // Replace longer addresses first, since a shorter one may be a prefix of them.
         named.sort_by_key(|node| std::cmp::Reverse(node.address.ip().to_string().len()));
         for node in named {
-            let called = self.name(node.id);
+            let label = self.name(node.id);
             let name = if self.survey.lost.contains(&node.id) {
                 "ADDRESS"
             } else {
-                called.rsplit_once(':').map_or("", |(host, _)| host)
+                label.rsplit_once(':').map_or("", |(host, _)| host)
             };
             command =
                 command.replace(&node.address.ip().to_string(), name.trim_matches(['[', ']']));
@@ -100,7 +100,7 @@ impl Diagnosis {
     }
 
     /// Returns the replica to promote, preferring one with automatic failover enabled.
-    fn heir(&self, master: NodeId) -> Option<&ListedNode> {
+    fn replica_to_promote(&self, master: NodeId) -> Option<&ListedNode> {
         self.replicas(master).filter(|node| node.is_up).min_by_key(|node| node.never_takes_over)
     }
 
@@ -110,8 +110,8 @@ impl Diagnosis {
 
     /// Tests whether all slots are served again if `commands` run after the given masters are
     /// killed.
-    fn after_loss_of(&self, down: &[NodeId], way: Way, commands: &[RedisCli]) -> Tested {
-        self.test(way, &self.with_down(&[]), &|trial| {
+    fn after_loss_of(&self, down: &[NodeId], kind: RemedyKind, commands: &[RedisCli]) -> Tested {
+        self.test(kind, &self.with_down(&[]), &|trial| {
             trial.kill(&self.addresses(down));
             commands.iter().for_each(|command| trial.fix(command.clone()));
             trial.wait_until_served();
@@ -120,19 +120,19 @@ impl Diagnosis {
 
     /// Builds `CLUSTER FAILOVER OPTION` for one live replica of each master.
     fn failovers(&self, masters: &[NodeId], option: &str) -> Vec<RedisCli> {
-        let heirs = masters.iter().filter_map(|master| self.heir(*master));
-        heirs.map(|heir| RedisCli::to(heir.address, argv!["cluster", "failover", option])).collect()
+        let replicas = masters.iter().filter_map(|master| self.replica_to_promote(*master));
+        replicas.map(|replica| RedisCli::to(replica.address, argv!["cluster", "failover", option])).collect()
     }
 
     /// Enables automatic failover. If a quorum would remain, the test also kills one master to
     /// check that it works.
     fn allow_failover(&self, masters: &[NodeId]) -> Tested {
-        self.test(Way::Allow, &self.healthy(), &|trial| {
+        self.test(RemedyKind::Allow, &self.healthy(), &|trial| {
             for replica in self.addresses(&self.held_back(masters)) {
                 let allow = argv!["config", "set", "cluster-replica-no-failover", "no"];
                 trial.fix(RedisCli::to(replica, allow));
             }
-            if let Some(first) = masters.first().filter(|_| self.shards().count() >= FEWEST_MASTERS)
+            if let Some(first) = masters.first().filter(|_| self.shards().count() >= MIN_MASTERS)
             {
                 trial.kill(&self.addresses(&[*first]));
             }
@@ -142,15 +142,15 @@ impl Diagnosis {
 
     /// Promotes enough replicas with TAKEOVER to restore a quorum of masters.
     fn take_over(&self, down: &[NodeId], missing: usize) -> Tested {
-        self.after_loss_of(down, Way::TakeOver, self.failovers(down, "takeover").get(..missing)?)
+        self.after_loss_of(down, RemedyKind::TakeOver, self.failovers(down, "takeover").get(..missing)?)
     }
 
     fn start(&self, down: &[NodeId]) -> Tested {
         let addresses = self.addresses(down);
-        self.test(Way::Start, &self.with_down(down), &|trial| {
+        self.test(RemedyKind::Start, &self.with_down(down), &|trial| {
             trial.process(ProcessAction::Start, &addresses);
             for &address in &addresses {
-                trial.wait_until_all_see(address, Sight::Ok, MINUTE.times(2));
+                trial.wait_until_all_see(address, PeerStatus::Ok, MINUTE.times(2));
             }
             trial.wait_until_served();
         })
@@ -158,33 +158,33 @@ impl Diagnosis {
 
     /// Suggests getting the listing of another node, preferably a master that is not itself
     /// suspected.
-    fn ask_another(&self, asked: Option<NodeId>, suspects: &[NodeId]) -> Tested {
+    fn ask_another(&self, queried: Option<NodeId>, suspects: &[NodeId]) -> Tested {
         let others =
-            self.cluster().nodes.iter().filter(|node| node.is_up && Some(node.id) != asked);
+            self.cluster().nodes.iter().filter(|node| node.is_up && Some(node.id) != queried);
         let other =
             others.min_by_key(|node| (suspects.contains(&node.id), node.slots().is_none()))?;
         let command = RedisCli::to(other.address, argv!["cluster", "nodes"]);
-        Some(Ok(Remedy { way: Way::Ask, commands: vec![self.printed(&command.line)] }))
+        Some(Ok(Remedy { way: RemedyKind::Ask, commands: vec![self.printed(&command.line)] }))
     }
 
     /// Suggests CLUSTER MEET for a node whose address was lost.
     fn find_again(&self, id: NodeId) -> Tested {
-        let speaker =
+        let myself =
             self.views.iter().flat_map(|view| &view.entries).find(|entry| entry.flags.myself);
-        self.meet(speaker.map(|entry| entry.id), &[id])
+        self.meet(myself.map(|entry| entry.id), &[id])
     }
 
-    /// Tests CLUSTER MEET on a cluster split into two groups: the nodes that `asked` knows, and the
+    /// Tests CLUSTER MEET on a cluster split into two groups: the nodes that `queried` knows, and the
     /// rest.
-    fn meet(&self, asked: Option<NodeId>, unknown: &[NodeId]) -> Tested {
-        let asked = self.node(asked?)?;
-        let (there, here): (Vec<&ListedNode>, Vec<&ListedNode>) =
+    fn meet(&self, queried: Option<NodeId>, unknown: &[NodeId]) -> Tested {
+        let queried = self.node(queried?)?;
+        let (far_side, near_side): (Vec<&ListedNode>, Vec<&ListedNode>) =
             self.cluster().nodes.iter().partition(|node| unknown.contains(&node.id));
-        let other = there.first()?;
-        self.test(Way::Meet, &self.healthy(), &|trial| {
+        let other = far_side.first()?;
+        self.test(RemedyKind::Meet, &self.healthy(), &|trial| {
             // A replica cannot forget its master, so this only reproduces splits that keep each
             // shard together.
-            for (side, forgotten) in [(&here, &there), (&there, &here)] {
+            for (side, forgotten) in [(&near_side, &far_side), (&far_side, &near_side)] {
                 for node in side {
                     for ListedNode { id, .. } in forgotten {
                         trial
@@ -193,19 +193,19 @@ impl Diagnosis {
                     }
                 }
             }
-            trial.wait(FORGOTTEN);
+            trial.wait(BLACKLIST_SECS);
             let meet = argv!["cluster", "meet", other.address.ip(), other.address.port()];
-            trial.fix(RedisCli::to(asked.address, meet));
-            for node in &there {
-                let [asked, node] = [asked, node].map(|node| trial.node(node.address));
-                trial.wait_until(Condition::Sees(asked, node, Sight::Ok), MINUTE.times(2));
+            trial.fix(RedisCli::to(queried.address, meet));
+            for node in &far_side {
+                let [asked, node] = [queried, node].map(|node| trial.node(node.address));
+                trial.wait_until(Condition::Sees(asked, node, PeerStatus::Ok), MINUTE.times(2));
             }
         })
     }
 
-    fn fix(&self, moves: &[Move]) -> Tested {
+    fn fix(&self, moves: &[OpenSlotMove]) -> Tested {
         let mut trouble = Vec::new();
-        for Move { slot, from, to } in moves {
+        for OpenSlotMove { slot, from, to } in moves {
             let id = |id: &Option<NodeId>| id.and_then(|id| self.node(id));
             let (from, to) = (id(from), id(to));
             let other = |known: &ListedNode| self.shards().find(|node| node.id != known.id);
@@ -222,13 +222,13 @@ impl Diagnosis {
                 ));
             }
         }
-        let asked = self.shards().find(|node| node.is_up)?.address;
-        self.test(Way::Fix, &self.healthy(), &|trial| {
+        let entry_node = self.shards().find(|node| node.is_up)?.address;
+        self.test(RemedyKind::Fix, &self.healthy(), &|trial| {
             trouble.iter().for_each(|command| trial.script.push(command.clone()));
-            trial.fix(RedisCli::cluster_manager(argv!["fix", asked]));
+            trial.fix(RedisCli::cluster_manager(argv!["fix", entry_node]));
             trial.wait_until_served();
             trial.wait_until(Condition::NodesAgree, MINUTE);
-            trial.script.push(RedisCli::cluster_manager(argv!["check", asked]));
+            trial.script.push(RedisCli::cluster_manager(argv!["check", entry_node]));
             let is_open = Condition::Output("slots are open".to_owned());
             trial.script.push(Step::Expect(Condition::Not(Box::new(is_open))));
         })
@@ -237,12 +237,12 @@ impl Diagnosis {
     /// Tests manual failovers that move enough masters off a host for a quorum to survive the loss
     /// of any host.
     fn spread(&self, host: IpAddr, of: usize) -> Tested {
-        let heirs = spread::heirs(self, of - majority(of))?;
+        let replicas = spread::promotions(self, of - majority(of))?;
         let addresses = self.cluster().nodes.iter().map(|node| node.address);
         let on_host: Vec<SocketAddr> = addresses.filter(|address| address.ip() == host).collect();
-        self.test(Way::FailOver, &self.healthy(), &|trial| {
-            for heir in &heirs {
-                trial.fix(RedisCli::to(heir.address, argv!["cluster", "failover"]));
+        self.test(RemedyKind::FailOver, &self.healthy(), &|trial| {
+            for replica in &replicas {
+                trial.fix(RedisCli::to(replica.address, argv!["cluster", "failover"]));
             }
             trial.wait(20);
             trial.kill(&on_host);
@@ -252,7 +252,7 @@ impl Diagnosis {
 
     /// Tests giving slots to empty masters, or to a new server if there are too few.
     fn more_masters(&self, masters: &[NodeId]) -> Tested {
-        let asked = self.node(*masters.first()?)?.address;
+        let entry_node = self.node(*masters.first()?)?.address;
         let idle = self
             .cluster()
             .nodes
@@ -260,27 +260,27 @@ impl Diagnosis {
             .filter(|node| node.is_up && node.master().is_none() && node.slots().is_none());
         let size = masters.len() + idle.count();
         let rebalance = |trial: &mut RemedyTrial| {
-            let command = argv!["rebalance", asked, "--cluster-use-empty-masters"];
+            let command = argv!["rebalance", entry_node, "--cluster-use-empty-masters"];
             trial.fix(RedisCli::cluster_manager(command));
-            let (node, field) = (trial.node(asked), Field("cluster_size".to_owned()));
-            let size = Operand::Number(size.max(FEWEST_MASTERS) as u64);
+            let (node, field) = (trial.node(entry_node), Field("cluster_size".to_owned()));
+            let size = Operand::Number(size.max(MIN_MASTERS) as u64);
             trial.wait_until(Condition::Field(node, field, Comparison::Equal, size), MINUTE);
             trial.wait_until_served();
         };
-        if size >= FEWEST_MASTERS {
-            return self.test(Way::Rebalance, &self.healthy(), &rebalance);
+        if size >= MIN_MASTERS {
+            return self.test(RemedyKind::Rebalance, &self.healthy(), &rebalance);
         }
-        if size + 1 < FEWEST_MASTERS {
+        if size + 1 < MIN_MASTERS {
             return None;
         }
         let write = |trial: &mut RemedyTrial| {
-            trial.fix(RedisCli::cluster_manager(argv!["add-node", NEWCOMER, asked]));
+            trial.fix(RedisCli::cluster_manager(argv!["add-node", NEWCOMER, entry_node]));
             // Every node must know the new one before slots can be moved.
-            trial.wait(SETTLED);
-            trial.commands.push(format!("sleep {SETTLED}"));
+            trial.wait(GOSSIP_SECS);
+            trial.commands.push(format!("sleep {GOSSIP_SECS}"));
             rebalance(trial);
         };
-        self.test_with(Some(NEWCOMER), Way::AddMaster, &self.healthy(), &write).transpose()
+        self.test_with(Some(NEWCOMER), RemedyKind::AddMaster, &self.healthy(), &write).transpose()
     }
 
     /// Tests assigning empty masters and spare replicas to the masters that have no replica.
@@ -301,20 +301,20 @@ impl Diagnosis {
             pairs.push((replica, master));
         }
         if pairs.is_empty() {
-            return either(self.welcome_back(bare), || self.add_node(self.node(*bare.first()?)?));
+            return either(self.restart_old_masters(bare), || self.add_node(self.node(*bare.first()?)?));
         }
         self.replicate(&pairs)
     }
 
     /// Tests restarting masters that are down and own no slots. They were replaced in a failover,
     /// and will rejoin as replicas.
-    fn welcome_back(&self, bare: &[NodeId]) -> Tested {
+    fn restart_old_masters(&self, bare: &[NodeId]) -> Tested {
         let mut cluster = self.healthy();
         let mut start = Vec::new();
-        let is_gone = |node: &&mut ListedNode| {
+        let is_stale = |node: &&mut ListedNode| {
             node.master().is_none() && node.slots().is_none() && self.up(node.id).is_none()
         };
-        for (node, master) in cluster.nodes.iter_mut().filter(is_gone).zip(bare) {
+        for (node, master) in cluster.nodes.iter_mut().filter(is_stale).zip(bare) {
             node.role = ListedRole::ReplicaOf(*master);
             node.is_up = false;
             start.push(node.address);
@@ -322,14 +322,14 @@ impl Diagnosis {
         if start.len() < bare.len() {
             return None;
         }
-        self.test(Way::Start, &cluster, &|trial| {
+        self.test(RemedyKind::Start, &cluster, &|trial| {
             trial.process(ProcessAction::Start, &start);
             start.iter().for_each(|&replica| trial.wait_until_linked(replica, MINUTE.times(2)));
         })
     }
 
     fn replicate(&self, pairs: &[(&ListedNode, &ListedNode)]) -> Tested {
-        self.test(Way::Replicate, &self.healthy(), &|trial| {
+        self.test(RemedyKind::Replicate, &self.healthy(), &|trial| {
             for (replica, master) in pairs {
                 trial.fix(RedisCli::to(replica.address, argv!["cluster", "replicate", master.id]));
             }
@@ -346,7 +346,7 @@ impl Diagnosis {
             trial.wait_until_linked(NEWCOMER, MINUTE);
             trial.wait_until_served();
         };
-        self.test_with(Some(NEWCOMER), Way::AddNode, &self.healthy(), &write).transpose()
+        self.test_with(Some(NEWCOMER), RemedyKind::AddNode, &self.healthy(), &write).transpose()
     }
 
     /// Tests swapping a replica on the master's own host with another master's replica on a
@@ -367,9 +367,9 @@ impl Diagnosis {
 
     /// Tests turning empty masters into replicas, or giving them slots if the cluster has too few
     /// masters.
-    fn employ(&self, empty: &[NodeId]) -> Tested {
+    fn use_empty_masters(&self, empty: &[NodeId]) -> Tested {
         let masters: Vec<NodeId> = self.shards().map(|node| node.id).collect();
-        if masters.len() < FEWEST_MASTERS {
+        if masters.len() < MIN_MASTERS {
             return self.more_masters(&masters);
         }
         let few = |master: &&ListedNode| self.replicas(master.id).count();
@@ -387,12 +387,12 @@ impl Diagnosis {
     }
 
     fn forget(&self, nodes: &[NodeId]) -> Tested {
-        let asked = self.shards().find(|node| node.is_up)?;
+        let entry_node = self.shards().find(|node| node.is_up)?;
         let mut cluster = self.healthy();
         for (id, port) in nodes.iter().zip(7_001..) {
             let address = SocketAddr::new(NEWCOMER.ip(), port);
             let role = ListedRole::Master(Box::default());
-            let like = asked.clone();
+            let like = entry_node.clone();
             cluster.nodes.push(ListedNode {
                 id: *id,
                 address,
@@ -402,13 +402,13 @@ impl Diagnosis {
                 ..like
             });
         }
-        self.test(Way::Forget, &cluster, &|trial| {
+        self.test(RemedyKind::Forget, &cluster, &|trial| {
             for id in nodes {
-                let forget = argv!["call", asked.address, "cluster", "forget", id];
+                let forget = argv!["call", entry_node.address, "cluster", "forget", id];
                 trial.fix(RedisCli::cluster_manager(forget));
             }
             for leftover in &cluster.nodes[self.cluster().nodes.len()..] {
-                trial.wait_until_all_see(leftover.address, Sight::Unknown, MINUTE);
+                trial.wait_until_all_see(leftover.address, PeerStatus::Unknown, MINUTE);
             }
         })
     }

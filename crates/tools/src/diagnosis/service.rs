@@ -1,13 +1,13 @@
 //! Finds slots that are unavailable or stuck in a migration.
 
-use crate::diagnosis::{Diagnosis, Move, Trouble};
+use crate::diagnosis::{Diagnosis, OpenSlotMove, Problem};
 use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 
 impl Diagnosis {
     /// Returns the problems that make slots unavailable now.
-    pub(super) fn service(&self) -> Vec<Trouble> {
+    pub(super) fn service(&self) -> Vec<Problem> {
         // A master that redis-cli could not reach is down. For the others, the queried node only
         // lost the address.
         let missing = &self.survey.missing;
@@ -21,52 +21,52 @@ impl Diagnosis {
         let mut troubles = Vec::new();
         let has_no_majority = !down.is_empty() && of - down.len() < majority(of);
         if has_no_majority {
-            troubles.push(Trouble::NoMajority { down: ids(&down), of });
+            troubles.push(Problem::NoMajority { down: ids(&down), of });
         }
-        let has_heir = |master: &&ListedNode| {
+        let can_fail_over = |master: &&ListedNode| {
             self.replicas(master.id).any(|replica| replica.is_up && !replica.never_takes_over)
         };
         let (waiting, stuck): (Vec<&ListedNode>, Vec<&ListedNode>) =
-            down.into_iter().partition(has_heir);
+            down.into_iter().partition(can_fail_over);
         let (held_back, stuck): (Vec<&ListedNode>, Vec<&ListedNode>) =
             stuck.into_iter().partition(|master| !self.is_lost(master));
         // These shards would stay down even with a quorum.
-        troubles.extend((!stuck.is_empty()).then(|| Trouble::NoHeir(ids(&stuck))));
+        troubles.extend((!stuck.is_empty()).then(|| Problem::NoHeir(ids(&stuck))));
         if !has_no_majority {
-            troubles.extend((!waiting.is_empty()).then(|| Trouble::NotReplacedYet(ids(&waiting))));
-            troubles.extend((!held_back.is_empty()).then(|| Trouble::HeldBack(ids(&held_back))));
+            troubles.extend((!waiting.is_empty()).then(|| Problem::NotReplacedYet(ids(&waiting))));
+            troubles.extend((!held_back.is_empty()).then(|| Problem::HeldBack(ids(&held_back))));
         }
         let is_needed = |id: &&NodeId| {
             self.node(**id).is_some_and(|node| node.slots().is_some())
                 || self.replicas(**id).count() > 0
         };
-        troubles.extend(lost.into_iter().filter(is_needed).map(|id| Trouble::LostAddress(*id)));
+        troubles.extend(lost.into_iter().filter(is_needed).map(|id| Problem::LostAddress(*id)));
         let unowned = &self.survey.unowned;
-        troubles.extend((!unowned.is_empty()).then(|| Trouble::Unowned(unowned.clone())));
+        troubles.extend((!unowned.is_empty()).then(|| Problem::Unowned(unowned.clone())));
         troubles
     }
 
     /// Finds migrating and importing slots. Each node lists only its own, so the listings are
     /// combined.
-    pub(super) fn open_slots(&self) -> Vec<Trouble> {
-        let mut moves: Vec<Move> = Vec::new();
+    pub(super) fn open_slots(&self) -> Vec<Problem> {
+        let mut moves: Vec<OpenSlotMove> = Vec::new();
         for entry in self.views.iter().flat_map(|view| &view.entries) {
             for open in &entry.open {
                 let at = moves.iter().position(|known| known.slot == open.slot);
                 let at = at.unwrap_or_else(|| {
-                    moves.push(Move { slot: open.slot, from: None, to: None });
+                    moves.push(OpenSlotMove { slot: open.slot, from: None, to: None });
                     moves.len() - 1
                 });
                 let known = &mut moves[at];
-                let (mine, other) = match open.is_importing {
+                let (own_side, other) = match open.is_importing {
                     true => (&mut known.to, &mut known.from),
                     false => (&mut known.from, &mut known.to),
                 };
-                *mine = Some(entry.id);
+                *own_side = Some(entry.id);
                 *other = other.or(open.other);
             }
         }
         moves.sort_unstable();
-        if moves.is_empty() { Vec::new() } else { vec![Trouble::OpenSlots(moves)] }
+        if moves.is_empty() { Vec::new() } else { vec![Problem::OpenSlots(moves)] }
     }
 }

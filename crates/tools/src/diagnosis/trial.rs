@@ -3,11 +3,11 @@
 
 use std::net::SocketAddr;
 
-use crate::diagnosis::{Diagnosis, Remedy, Way};
+use crate::diagnosis::{Diagnosis, Remedy, RemedyKind};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::{Ending, Silence};
 use sim_runner::runner::{self, Options};
-use sim_scenario::condition::{Condition, Sight, State};
+use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{ClusterTable, NodeTable, ScenarioFile};
 use sim_scenario::listing::ListedCluster;
@@ -80,9 +80,9 @@ impl RemedyTrial {
         self.wait_until(Condition::Cluster(State::Ok), MINUTE.times(3));
     }
 
-    pub(super) fn wait_until_all_see(&mut self, address: SocketAddr, sight: Sight, within: Span) {
+    pub(super) fn wait_until_all_see(&mut self, address: SocketAddr, status: PeerStatus, within: Span) {
         let seen = self.node(address);
-        let view = |node| (node, Condition::Sees(node, seen, sight));
+        let view = |node| (node, Condition::Sees(node, seen, status));
         let views = self.script.plan.roster.members().map(view).collect();
         self.wait_until(Condition::Every(views), within);
     }
@@ -97,18 +97,18 @@ impl Diagnosis {
     /// Returns the remedy if the steps added by `write` succeed with every seed.
     pub(super) fn test(
         &self,
-        way: Way,
+        kind: RemedyKind,
         cluster: &ListedCluster,
         write: &dyn Fn(&mut RemedyTrial),
     ) -> Tested {
-        self.test_with(None, way, cluster, write).transpose()
+        self.test_with(None, kind, cluster, write).transpose()
     }
 
     /// Like [`Diagnosis::test`], but can also start a server that is not yet part of the cluster.
     pub(super) fn test_with(
         &self,
         newcomer: Option<SocketAddr>,
-        way: Way,
+        kind: RemedyKind,
         cluster: &ListedCluster,
         write: &dyn Fn(&mut RemedyTrial),
     ) -> Result<Option<Remedy>, RemedyError> {
@@ -138,7 +138,7 @@ impl Diagnosis {
             runner::run(&plan, &options, &mut Silence).summary.ending == Ending::Done
         });
         let commands = trial.commands.iter().map(|command| self.printed(command)).collect();
-        Ok(works.then_some(Remedy { way, commands }))
+        Ok(works.then_some(Remedy { way: kind, commands }))
     }
 }
 

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use rayon::prelude::*;
 
-use crate::fuzz::cause::{BreachCause, RuleChange};
-use crate::fuzz::change::alterations;
-use crate::fuzz::changed_runs::{self, ChangedRuns};
-use crate::fuzz::draw::{self, Ground, TestCase};
+use crate::fuzz::cause::{ViolationCause, RuleChange};
+use crate::fuzz::change::custom_override_reverts;
+use crate::fuzz::triage::{self, TriageRuns};
+use crate::fuzz::generate::{self, BaseScenario, TestCase};
 use crate::fuzz::kind::{FaultKind, Kinds};
 use crate::fuzz::known::Weakness;
 use crate::fuzz::profile::Profile;
@@ -27,7 +27,7 @@ use sim_store::rng::Seed;
 pub struct Campaign {
     pub profile: Profile,
     /// The cluster to test, or `None` to generate a cluster for each seed.
-    pub ground: Option<Ground>,
+    pub ground: Option<BaseScenario>,
 }
 
 /// A violation and the seed of a test case that triggers it.
@@ -35,7 +35,7 @@ pub type Hit = (Signature, u64);
 
 /// Cached triage and shrinking results, which let a campaign resume without repeating work.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Cut {
+pub struct ShrinkCache {
     /// The shrunk test cases. `None` means that the violation could not be reproduced.
     pub shrunk: BTreeMap<Hit, Option<Shrunk>>,
     /// The rule change that appears to fix each triaged violation, if there is one.
@@ -46,15 +46,15 @@ pub struct Cut {
     pub found: Vec<(Hit, Vec<Signature>)>,
 }
 
-impl Cut {
+impl ShrinkCache {
     #[must_use]
-    pub fn new() -> Cut {
-        Cut::default()
+    pub fn new() -> ShrinkCache {
+        ShrinkCache::default()
     }
 
     /// Discards the results that depend on earlier findings, so that the outcome is the same
     /// however the seeds were split across runs.
-    pub fn begin_anew(&mut self) {
+    pub fn reset_findings(&mut self) {
         self.explained.clear();
         self.found.clear();
     }
@@ -70,7 +70,7 @@ pub struct Finding {
     /// The seed of the test case that was shrunk.
     pub seed: Seed,
     pub shrunk: Shrunk,
-    pub cause: BreachCause,
+    pub cause: ViolationCause,
 }
 
 impl Finding {
@@ -91,18 +91,18 @@ impl Finding {
 
     /// Returns true if the finding covers this signature.
     #[must_use]
-    pub fn breaks(&self, signature: &Signature) -> bool {
+    pub fn covers(&self, signature: &Signature) -> bool {
         self.signature == *signature || self.also.contains(signature)
     }
 
     /// Returns true if the violation reproduces too rarely to determine its cause. Another test
     /// case may reproduce it more reliably.
     fn is_too_rare(&self) -> bool {
-        self.cause == BreachCause::Unknown && self.shrunk.versions.is_empty()
+        self.cause == ViolationCause::Unknown && self.shrunk.versions.is_empty()
     }
 
     fn add(&mut self, signature: &Signature) {
-        if !self.breaks(signature) {
+        if !self.covers(signature) {
             self.also.push(signature.clone());
         }
     }
@@ -110,7 +110,7 @@ impl Finding {
 
 /// Progress through the queue of failing test cases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Cutting {
+pub struct ShrinkProgress {
     /// The 1-based position of the next test case.
     pub number: usize,
     /// The length of the queue, including entries that will be skipped as duplicates.
@@ -124,7 +124,7 @@ impl Campaign {
     }
 
     pub(super) fn case(&self, seed: Seed) -> TestCase {
-        draw::case(seed, &self.profile, self.ground.as_ref())
+        generate::case(seed, &self.profile, self.ground.as_ref())
     }
 
     /// Runs the test cases for `seeds` in parallel on the current rayon pool.
@@ -135,11 +135,11 @@ impl Campaign {
         &self,
         seeds: impl IntoParallelIterator<Item = Seed>,
     ) -> Result<Tally, Box<Rejected>> {
-        let both = |mut one: Tally, other: Tally| {
-            one.merge(&other);
-            Ok(one)
+        let merge = |mut total: Tally, other: Tally| {
+            total.merge(&other);
+            Ok(total)
         };
-        seeds.into_par_iter().map(|seed| self.run_one(seed)).try_reduce(Tally::default, both)
+        seeds.into_par_iter().map(|seed| self.run_one(seed)).try_reduce(Tally::default, merge)
     }
 
     /// Runs the test case for one seed on the current thread.
@@ -156,143 +156,143 @@ impl Campaign {
             && let Some(settings) = trial::without_defects(&case.settings)
         {
             // Ignore violations that also occur without the injected defects.
-            let sound = trial::judge(&TestCase { settings, ..case }.plan()?);
-            verdict.broken.retain(|signature| !sound.broken.contains(signature));
+            let baseline = trial::judge(&TestCase { settings, ..case }.plan()?);
+            verdict.broken.retain(|signature| !baseline.broken.contains(signature));
         }
         let kinds: Kinds = plan.steps.iter().filter_map(|step| FaultKind::of(&step.text)).collect();
         let mut tally = Tally::default();
         tally.add(seed, kinds, &verdict);
-        for signature in changed_runs::due_to_alterations(&plan, verdict.broken) {
+        for signature in triage::caused_by_overrides(&plan, verdict.broken) {
             tally.altered.entry(signature).or_default().count_plan(kinds, seed);
         }
         Ok(tally)
     }
 
-    /// Triages and shrinks the failing test cases in `tally`, reusing the results cached in `cut`.
+    /// Triages and shrinks the failing test cases in `tally`, reusing the results cached in `cache`.
     ///
-    /// `go_on` is called before each expensive step. If it returns false, the findings so far are
+    /// `should_continue` is called before each expensive step. If it returns false, the findings so far are
     /// returned and a later call can resume.
-    pub fn findings(&self, tally: &Tally, cut: &mut Cut, go_on: impl Fn() -> bool) -> Vec<Finding> {
-        self.cut_down(tally, cut, |_| go_on())
+    pub fn findings(&self, tally: &Tally, cache: &mut ShrinkCache, should_continue: impl Fn() -> bool) -> Vec<Finding> {
+        self.findings_with_progress(tally, cache, |_| should_continue())
     }
 
     /// Like [`Campaign::findings`], but also passes the current progress to the callback.
-    pub fn cut_down(
+    pub fn findings_with_progress(
         &self,
         tally: &Tally,
-        cut: &mut Cut,
-        go_on: impl Fn(Cutting) -> bool,
+        cache: &mut ShrinkCache,
+        should_continue: impl Fn(ShrinkProgress) -> bool,
     ) -> Vec<Finding> {
-        let mut found = FoundSoFar::of(cut);
-        let all = PlanBreach::all(&tally.broken, usize::MAX);
-        self.cut_down_altered(tally, &mut found, cut, || {
-            go_on(Cutting { number: 1, of: all.len() })
+        let mut found = FindingSet::of(cache);
+        let all = CaseViolation::all(&tally.broken, usize::MAX);
+        self.shrink_override_violations(tally, &mut found, cache, || {
+            should_continue(ShrinkProgress { number: 1, of: all.len() })
         });
-        for (done, &breach) in all.iter().enumerate() {
-            let PlanBreach { signature, kinds, seed } = breach;
-            if found.has_one_like(signature, kinds) {
+        for (done, &violation) in all.iter().enumerate() {
+            let CaseViolation { signature, kinds, seed } = violation;
+            if found.has_similar(signature, kinds) {
                 continue;
             }
-            let hit = breach.hit();
-            let goes_on = || go_on(Cutting { number: done + 1, of: all.len() });
-            if !cut.explained.contains_key(&hit) {
-                if !goes_on() {
+            let hit = violation.hit();
+            let may_continue = || should_continue(ShrinkProgress { number: done + 1, of: all.len() });
+            if !cache.explained.contains_key(&hit) {
+                if !may_continue() {
                     break;
                 }
-                self.look_at_some(&all[done..], &found, cut);
+                self.triage_batch(&all[done..], &found, cache);
             }
-            let ends = cut.likely.get(&hit).copied().flatten();
-            if cut.explained.get(&hit) == Some(&true) || found.is_enough_for(signature, ends) {
+            let likely_fix = cache.likely.get(&hit).copied().flatten();
+            if cache.explained.get(&hit) == Some(&true) || found.can_skip(signature, likely_fix) {
                 continue;
             }
-            if !cut.shrunk.contains_key(&hit) {
-                if !goes_on() {
+            if !cache.shrunk.contains_key(&hit) {
+                if !may_continue() {
                     break;
                 }
-                cut.shrunk.insert(hit.clone(), shrink::shrink(&self.plan(seed), signature));
+                cache.shrunk.insert(hit.clone(), shrink::shrink(&self.plan(seed), signature));
             }
-            if let Some(Some(shrunk)) = cut.shrunk.get(&hit) {
+            if let Some(Some(shrunk)) = cache.shrunk.get(&hit) {
                 let is_new = found.add(Finding::new(signature, seed, shrunk));
-                if ends.is_none() && !is_new {
-                    *found.fruitless.entry(signature).or_default() += 1;
+                if likely_fix.is_none() && !is_new {
+                    *found.duplicates.entry(signature).or_default() += 1;
                 }
             }
         }
-        cut.found = found.findings.iter().map(|it| (it.hit(), it.also.clone())).collect();
+        cache.found = found.findings.iter().map(|it| (it.hit(), it.also.clone())).collect();
         found.findings.iter().filter(|it| !found.explains(it)).cloned().collect()
     }
 
     /// Shrinks the violations caused by rule overrides in the profile. These go first because they
     /// can be rare, and known weaknesses with the same signature would otherwise mask them.
-    fn cut_down_altered(
+    fn shrink_override_violations(
         &self,
         tally: &Tally,
-        found: &mut FoundSoFar<'_>,
-        cut: &mut Cut,
-        goes_on: impl Fn() -> bool,
+        found: &mut FindingSet<'_>,
+        cache: &mut ShrinkCache,
+        should_continue: impl Fn() -> bool,
     ) {
         /// The maximum number of test cases to shrink per signature.
         const TRIES: usize = 3;
-        let mut breaches = PlanBreach::all(&tally.altered, TRIES);
-        let plan = breaches.first().and_then(|first| self.case(first.seed).plan().ok());
-        let changes = plan.as_ref().map(alterations).unwrap_or_default();
+        let mut violations = CaseViolation::all(&tally.altered, TRIES);
+        let plan = violations.first().and_then(|first| self.case(first.seed).plan().ok());
+        let changes = plan.as_ref().map(custom_override_reverts).unwrap_or_default();
         // Start with the violations that the overridden rules were designed to prevent.
-        breaches.sort_by_key(|it| {
-            !Weakness::remedies_for(it.signature).any(|it| changes.contains(&it))
+        violations.sort_by_key(|it| {
+            !Weakness::fixes_for(it.signature).any(|it| changes.contains(&it))
         });
-        for breach in breaches {
-            if changes.iter().all(|&change| found.has_cause(&BreachCause::Altered(change))) {
+        for violation in violations {
+            if changes.iter().all(|&change| found.has_cause(&ViolationCause::Altered(change))) {
                 return;
             }
-            let hit = breach.hit();
-            if !cut.shrunk.contains_key(&hit) && !goes_on() {
+            let hit = violation.hit();
+            if !cache.shrunk.contains_key(&hit) && !should_continue() {
                 return;
             }
-            let shrunk = cut
+            let shrunk = cache
                 .shrunk
                 .entry(hit)
-                .or_insert_with(|| shrink::shrink(&self.plan(breach.seed), breach.signature));
+                .or_insert_with(|| shrink::shrink(&self.plan(violation.seed), violation.signature));
             if let Some(shrunk) =
-                shrunk.as_ref().filter(|it| matches!(it.cause, BreachCause::Altered(_)))
+                shrunk.as_ref().filter(|it| matches!(it.cause, ViolationCause::Altered(_)))
             {
-                found.add(Finding::new(breach.signature, breach.seed, shrunk));
+                found.add(Finding::new(violation.signature, violation.seed, shrunk));
             }
         }
     }
 
-    /// Triages the first of `breaches`, along with a batch of later ones in parallel.
-    fn look_at_some(&self, breaches: &[PlanBreach<'_>], found: &FoundSoFar<'_>, cut: &mut Cut) {
+    /// Triages the first of `violations`, along with a batch of later ones in parallel.
+    fn triage_batch(&self, violations: &[CaseViolation<'_>], found: &FindingSet<'_>, cache: &mut ShrinkCache) {
         /// The batch size. It must not depend on the thread count, because the results are stored.
-        const AT_ONCE: usize = 16;
+        const BATCH_SIZE: usize = 16;
         let mut plans: BTreeMap<u64, Vec<&Signature>> = BTreeMap::new();
-        for breach in breaches {
-            let is_wanted = !cut.explained.contains_key(&breach.hit())
-                && !found.has_one_like(breach.signature, breach.kinds);
-            if is_wanted && (plans.len() < AT_ONCE || plans.contains_key(&breach.seed.0)) {
-                plans.entry(breach.seed.0).or_default().push(breach.signature);
+        for violation in violations {
+            let is_wanted = !cache.explained.contains_key(&violation.hit())
+                && !found.has_similar(violation.signature, violation.kinds);
+            if is_wanted && (plans.len() < BATCH_SIZE || plans.contains_key(&violation.seed.0)) {
+                plans.entry(violation.seed.0).or_default().push(violation.signature);
             }
         }
-        let remedies = found.remedies();
-        let known = &cut.likely;
-        let look = |(seed, signatures): (u64, Vec<&Signature>)| {
-            let mut runs = ChangedRuns::of(&self.plan(Seed(seed)), &signatures);
-            let look_at = |signature: &&Signature| {
+        let fixes = found.fixes();
+        let known = &cache.likely;
+        let triage_case = |(seed, signatures): (u64, Vec<&Signature>)| {
+            let mut runs = TriageRuns::of(&self.plan(Seed(seed)), &signatures);
+            let triage = |signature: &&Signature| {
                 let hit = ((*signature).clone(), seed);
-                let is_explained = found.has(signature) && runs.end_with(&remedies, signature);
+                let is_explained = found.has(signature) && runs.is_fixed_by(&fixes, signature);
                 let ends = match known.get(&hit) {
                     _ if is_explained => None,
                     Some(ends) => Some(*ends),
-                    None => Some(runs.first_that_ends(signature)),
+                    None => Some(runs.likely_fix(signature)),
                 };
                 (hit, ends)
             };
-            signatures.iter().map(look_at).collect::<Vec<_>>()
+            signatures.iter().map(triage).collect::<Vec<_>>()
         };
-        let looked_at: Vec<_> = plans.into_par_iter().flat_map_iter(look).collect();
-        for (hit, ends) in looked_at {
-            cut.explained.insert(hit.clone(), ends.is_none());
+        let triaged: Vec<_> = plans.into_par_iter().flat_map_iter(triage_case).collect();
+        for (hit, ends) in triaged {
+            cache.explained.insert(hit.clone(), ends.is_none());
             if let Some(ends) = ends {
-                cut.likely.insert(hit, ends);
+                cache.likely.insert(hit, ends);
             }
         }
     }
@@ -300,23 +300,23 @@ impl Campaign {
 
 /// A violation in one test case.
 #[derive(Clone, Copy)]
-struct PlanBreach<'a> {
+struct CaseViolation<'a> {
     signature: &'a Signature,
     kinds: Kinds,
     seed: Seed,
 }
 
-impl<'a> PlanBreach<'a> {
-    /// Returns up to `most` of the simplest test cases for each signature, interleaved so that
+impl<'a> CaseViolation<'a> {
+    /// Returns up to `limit` of the simplest test cases for each signature, interleaved so that
     /// distinct findings appear early.
-    fn all(broken: &'a BTreeMap<Signature, Hits>, most: usize) -> Vec<PlanBreach<'a>> {
+    fn all(broken: &'a BTreeMap<Signature, Hits>, limit: usize) -> Vec<CaseViolation<'a>> {
         let ranked = broken.iter().flat_map(|(signature, hits)| {
-            let hits = hits.in_order().into_iter().take(most).enumerate();
-            hits.map(move |(rank, (kinds, seed))| (rank, PlanBreach { signature, kinds, seed }))
+            let hits = hits.in_order().into_iter().take(limit).enumerate();
+            hits.map(move |(rank, (kinds, seed))| (rank, CaseViolation { signature, kinds, seed }))
         });
         let mut ranked: Vec<_> = ranked.collect();
         ranked.sort_by_key(|&(rank, _)| rank);
-        ranked.into_iter().map(|(_, breach)| breach).collect()
+        ranked.into_iter().map(|(_, violation)| violation).collect()
     }
 
     fn hit(&self) -> Hit {
@@ -326,40 +326,40 @@ impl<'a> PlanBreach<'a> {
 
 /// The deduplication state for one pass over the failing test cases.
 #[derive(Default)]
-struct FoundSoFar<'a> {
+struct FindingSet<'a> {
     findings: Vec<Finding>,
     /// The pairs of signature and likely fix that were already shrunk. One attempt per pair is
     /// enough, even if the shrunk test case turned out to have a different cause.
-    looked_at: Vec<(&'a Signature, RuleChange)>,
+    attempted: Vec<(&'a Signature, RuleChange)>,
     /// For each signature, the number of test cases without a single fix that shrank to an existing
     /// finding.
-    fruitless: BTreeMap<&'a Signature, u32>,
+    duplicates: BTreeMap<&'a Signature, u32>,
 }
 
-impl<'a> FoundSoFar<'a> {
+impl<'a> FindingSet<'a> {
     /// Restores the findings of an earlier pass.
-    fn of(cut: &Cut) -> FoundSoFar<'a> {
+    fn of(cache: &ShrinkCache) -> FindingSet<'a> {
         let finding = |(hit, also): &(Hit, Vec<Signature>)| {
-            let shrunk = cut.shrunk.get(hit)?.as_ref()?;
+            let shrunk = cache.shrunk.get(hit)?.as_ref()?;
             Some(Finding { also: also.clone(), ..Finding::new(&hit.0, Seed(hit.1), shrunk) })
         };
-        let findings = cut.found.iter().filter_map(finding).collect();
-        FoundSoFar { findings, ..FoundSoFar::default() }
+        let findings = cache.found.iter().filter_map(finding).collect();
+        FindingSet { findings, ..FindingSet::default() }
     }
 
     /// Returns true if a finding without a single fix has this signature and similar fault kinds.
-    fn has_one_like(&self, signature: &Signature, kinds: Kinds) -> bool {
+    fn has_similar(&self, signature: &Signature, kinds: Kinds) -> bool {
         let is_like = |finding: &Finding| {
             finding.signature == *signature
-                && finding.cause.ends().is_none()
+                && finding.cause.fix().is_none()
                 && !finding.is_too_rare()
                 && kinds.resemble(finding.kinds)
         };
         self.findings.iter().any(is_like)
     }
 
-    fn remedies(&self) -> Vec<RuleChange> {
-        self.findings.iter().filter_map(|finding| finding.cause.ends()).collect()
+    fn fixes(&self) -> Vec<RuleChange> {
+        self.findings.iter().filter_map(|finding| finding.cause.fix()).collect()
     }
 
     /// Returns true if `rare` has no known cause, shares its signature with another finding, and
@@ -371,49 +371,49 @@ impl<'a> FoundSoFar<'a> {
         }
         let signature = &rare.signature;
         let others = || self.findings.iter().filter(|other| !std::ptr::eq(*other, rare));
-        let is_found = |other: &Finding| other.cause.ends().is_some() && other.breaks(signature);
-        let remedies: Vec<RuleChange> = others().filter_map(|other| other.cause.ends()).collect();
+        let is_found = |other: &Finding| other.cause.fix().is_some() && other.covers(signature);
+        let remedies: Vec<RuleChange> = others().filter_map(|other| other.cause.fix()).collect();
         others().any(is_found)
-            && ChangedRuns::of(&rare.shrunk.file, &[signature]).end_with(&remedies, signature)
+            && TriageRuns::of(&rare.shrunk.file, &[signature]).is_fixed_by(&remedies, signature)
     }
 
-    fn has_cause(&self, cause: &BreachCause) -> bool {
+    fn has_cause(&self, cause: &ViolationCause) -> bool {
         self.findings.iter().any(|finding| finding.cause == *cause)
     }
 
     /// Returns true if any finding covers this signature.
     fn has(&self, signature: &Signature) -> bool {
-        self.findings.iter().any(|finding| finding.breaks(signature))
+        self.findings.iter().any(|finding| finding.covers(signature))
     }
 
     /// Returns true if a test case with this signature and likely fix does not need to be shrunk.
     ///
     /// A violation without a single fix has several causes and usually shrinks to the most common
     /// one, so such test cases are skipped after a few duplicates.
-    fn is_enough_for(&mut self, signature: &'a Signature, ends: Option<RuleChange>) -> bool {
-        const FRUITLESS: u32 = 3;
-        let Some(change) = ends else {
-            return self.fruitless.get(signature).is_some_and(|&count| count >= FRUITLESS);
+    fn can_skip(&mut self, signature: &'a Signature, likely_fix: Option<RuleChange>) -> bool {
+        const MAX_DUPLICATES: u32 = 3;
+        let Some(change) = likely_fix else {
+            return self.duplicates.get(signature).is_some_and(|&count| count >= MAX_DUPLICATES);
         };
         let is_same = |it: &&mut Finding| {
-            it.cause.ends() == Some(change) && !matches!(it.cause, BreachCause::Rule(_))
+            it.cause.fix() == Some(change) && !matches!(it.cause, ViolationCause::Rule(_))
         };
         let same = self.findings.iter_mut().find(is_same);
         if let Some(finding) = same {
             finding.add(signature);
             return true;
         }
-        let is_looked_at = self.looked_at.contains(&(signature, change));
-        self.looked_at.push((signature, change));
-        is_looked_at
+        let was_attempted = self.attempted.contains(&(signature, change));
+        self.attempted.push((signature, change));
+        was_attempted
     }
 
     /// Adds a finding, or merges it into an existing one with the same cause. Returns true if the
     /// finding is new.
     fn add(&mut self, new: Finding) -> bool {
         let is_same = |old: &&mut Finding| match (&new.cause, &old.cause) {
-            (BreachCause::Known(one), BreachCause::Known(other)) => one.id == other.id,
-            _ if new.cause.ends().is_some() => new.cause == old.cause,
+            (ViolationCause::Known(one), ViolationCause::Known(other)) => one.id == other.id,
+            _ if new.cause.fix().is_some() => new.cause == old.cause,
             _ => old.signature == new.signature && new.kinds.resemble(old.kinds),
         };
         if let Some(old) = self.findings.iter_mut().find(is_same) {

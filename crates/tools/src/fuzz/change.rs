@@ -25,12 +25,12 @@ impl RuleChange {
     /// Returns the changes that fix all known weaknesses of `version`. If one fix enables a rule
     /// and another disables it, the first in `known.toml` wins.
     #[must_use]
-    pub fn remedies(version: Version) -> Vec<RuleChange> {
+    pub fn fixes(version: Version) -> Vec<RuleChange> {
         let (mut changed, mut remedies) = (version, Vec::<RuleChange>::new());
-        for change in Weakness::remedies() {
+        for change in Weakness::fixes() {
             let is_taken = remedies.iter().any(|earlier| earlier.rule == change.rule);
-            if let Some(version) = change.of(changed).filter(|_| !is_taken) {
-                let rival = change.rule.rival().filter(|&rival| changed.has(rival));
+            if let Some(version) = change.apply(changed).filter(|_| !is_taken) {
+                let rival = change.rule.conflicting_rule().filter(|&rival| changed.has(rival));
                 remedies.extend(rival.map(|rule| RuleChange { rule, has: false }));
                 changed = version;
                 remedies.push(change);
@@ -50,12 +50,12 @@ impl RuleChange {
 
     /// Applies the change to `version`, or returns `None` if it has no effect. Enabling one of two
     /// mutually exclusive rules disables the other, and reverting the change restores it.
-    fn of(self, version: Version) -> Option<Version> {
+    fn apply(self, version: Version) -> Option<Version> {
         if version.has(self.rule) == self.has {
             return None;
         }
         let changed = if self.has { version.with(self.rule) } else { version.without(self.rule) };
-        Some(match self.rule.rival() {
+        Some(match self.rule.conflicting_rule() {
             Some(rival) if self.has => changed.without(rival),
             Some(rival) if version.changes().any(|it| it == (rival, false)) => changed.with(rival),
             _ => changed,
@@ -84,34 +84,34 @@ impl fmt::Display for RuleChange {
 }
 
 /// Returns the changes that revert all rule overrides in `plan`.
-pub(super) fn taken_back(plan: &Plan) -> impl Iterator<Item = RuleChange> {
+pub(super) fn override_reverts(plan: &Plan) -> impl Iterator<Item = RuleChange> {
     let changes = || plan.nodes.iter().flat_map(|node| node.config.version.changes());
     let changed = move |&rule: &Rule| changes().find(|(it, _)| *it == rule);
     Rule::ALL.iter().filter_map(changed).map(|(rule, has)| RuleChange { rule, has: !has })
 }
 
-/// Like `taken_back`, but leaves the known fixes in place if the plan enables all of them.
-pub(super) fn alterations(plan: &Plan) -> Vec<RuleChange> {
+/// Like `override_reverts`, but leaves the known fixes in place if the plan enables all of them.
+pub(super) fn custom_override_reverts(plan: &Plan) -> Vec<RuleChange> {
     // Fast path: this runs for every failing test case, and most have no overrides.
     if plan.nodes.iter().all(|node| node.config.version.changes().next().is_none()) {
         return Vec::new();
     }
-    let remedies = without_remedies(plan).unwrap_or_default();
-    taken_back(plan).filter(|it| !remedies.contains(it)).collect()
+    let fixes = known_fix_reverts(plan).unwrap_or_default();
+    override_reverts(plan).filter(|it| !fixes.contains(it)).collect()
 }
 
 /// Returns the changes that revert all known fixes, or `None` unless the plan enables all of them.
-pub(super) fn without_remedies(plan: &Plan) -> Option<Vec<RuleChange>> {
+pub(super) fn known_fix_reverts(plan: &Plan) -> Option<Vec<RuleChange>> {
     let version = plan.nodes.first()?.config.version;
-    let usual = version.changes().fold(version, |usual, (rule, has)| match has {
-        true => usual.without(rule),
-        false => usual.with(rule),
+    let baseline = version.changes().fold(version, |baseline, (rule, has)| match has {
+        true => baseline.without(rule),
+        false => baseline.with(rule),
     });
-    let remedies = RuleChange::remedies(usual);
+    let fixes = RuleChange::fixes(baseline);
     let follows = |it: &RuleChange| version.has(it.rule) == it.has;
-    let back = |it: &RuleChange| RuleChange { has: !it.has, ..*it };
-    (!remedies.is_empty() && remedies.iter().all(follows))
-        .then(|| remedies.iter().rev().map(back).collect())
+    let revert = |it: &RuleChange| RuleChange { has: !it.has, ..*it };
+    (!fixes.is_empty() && fixes.iter().all(follows))
+        .then(|| fixes.iter().rev().map(revert).collect())
 }
 
 pub(super) fn with_seed(mut plan: Plan, seed: u64) -> Plan {
@@ -123,30 +123,30 @@ pub(super) fn with_seed(mut plan: Plan, seed: u64) -> Plan {
 /// the change has no effect.
 pub(super) fn with_change(plan: &Plan, change: RuleChange) -> Option<Plan> {
     let mut changed = plan.clone();
-    make(&mut changed, change).then_some(changed)
+    apply_change(&mut changed, change).then_some(changed)
 }
 
 /// Returns a copy of `plan` with all `changes` applied.
 pub(super) fn with_changes(plan: &Plan, changes: impl Iterator<Item = RuleChange>) -> Plan {
     let mut changed = plan.clone();
     for change in changes {
-        make(&mut changed, change);
+        apply_change(&mut changed, change);
     }
     changed
 }
 
 /// Applies `change` in place. Returns true if the plan was modified.
-fn make(plan: &mut Plan, change: RuleChange) -> bool {
+fn apply_change(plan: &mut Plan, change: RuleChange) -> bool {
     let mut is_changed = false;
     for node in &mut plan.nodes {
-        if let Some(version) = change.of(node.config.version) {
+        if let Some(version) = change.apply(node.config.version) {
             node.config.upgrade(version);
             is_changed = true;
         }
     }
     for planned in &mut plan.steps {
         if let Step::Upgrade(_, to) = &mut planned.step
-            && let Some(version) = change.of(*to)
+            && let Some(version) = change.apply(*to)
         {
             *to = version;
             is_changed = true;
@@ -156,14 +156,14 @@ fn make(plan: &mut Plan, change: RuleChange) -> bool {
 }
 
 /// Returns a copy of `plan` without the given injected defect.
-pub(super) fn without(plan: &Plan, defect: Defect) -> Plan {
-    let mut sound = plan.clone();
-    for node in &mut sound.nodes {
+pub(super) fn without_defect(plan: &Plan, defect: Defect) -> Plan {
+    let mut fixed = plan.clone();
+    for node in &mut fixed.nodes {
         let others = Defect::ALL.iter().copied();
         let others = others.filter(|other| *other != defect && node.config.defects.has(*other));
         node.config.defects = others.collect::<Defects>();
     }
-    sound
+    fixed
 }
 
 #[cfg(test)]
@@ -180,24 +180,24 @@ mod tests {
     }
 
     #[test]
-    fn remedies_have_side_effects_only_if_all_are_followed() {
+    fn known_fixes_are_reverted_only_if_all_are_enabled() {
         for (name, version) in Version::ALL {
-            let mut remedies = RuleChange::remedies(version);
+            let mut remedies = RuleChange::fixes(version);
             let plan = plan_with(name, remedies.clone());
-            let back = without_remedies(&plan).expect("all fixes are enabled");
+            let back = known_fix_reverts(&plan).expect("all fixes are enabled");
             let usual = with_changes(&plan, back.into_iter());
             assert!(usual.nodes.iter().all(|node| node.config.version == version), "{name}");
             remedies.pop();
-            assert_eq!(without_remedies(&plan_with(name, remedies)), None, "{name}");
+            assert_eq!(known_fix_reverts(&plan_with(name, remedies)), None, "{name}");
         }
     }
 
     #[test]
-    fn one_of_two_rules_that_exclude_each_other_takes_the_place_of_the_other() {
+    fn enabling_a_rule_disables_its_rival() {
         let version = Version::named("valkey-8.1").unwrap();
         let change = RuleChange::named("+slots-are-handed-over").unwrap();
-        let changed = change.of(version).unwrap();
+        let changed = change.apply(version).unwrap();
         assert!(changed.has(change.rule) && changed.contradiction().is_none());
-        assert_eq!(RuleChange { has: false, ..change }.of(changed), Some(version));
+        assert_eq!(RuleChange { has: false, ..change }.apply(changed), Some(version));
     }
 }

@@ -6,7 +6,7 @@ use sim_scenario::file::{ScenarioFile, ScriptStep};
 
 /// The source of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doer {
+pub enum FaultSource {
     Network,
     /// A process, disk or clock failure.
     Machine,
@@ -14,7 +14,7 @@ pub enum Doer {
 }
 
 /// A fault kind with its name, source, default weight and description.
-type Facts = (FaultKind, &'static str, Doer, u32, &'static str);
+type KindInfo = (FaultKind, &'static str, FaultSource, u32, &'static str);
 
 /// Declares [`FaultKind`] and `FACTS` from a single list, which keeps their order in sync.
 macro_rules! fault_kinds {
@@ -25,7 +25,7 @@ macro_rules! fault_kinds {
             $(#[doc = concat!("`", $name, "`: ", $sentence, ".")] $kind,)+
         }
 
-        const FACTS: &[Facts] = &[$((FaultKind::$kind, $name, Doer::$doer, $weight, $sentence),)+];
+        const FACTS: &[KindInfo] = &[$((FaultKind::$kind, $name, FaultSource::$doer, $weight, $sentence),)+];
     };
 }
 
@@ -79,43 +79,43 @@ fault_kinds! {
 
 /// The last fault kind in the first 0.1.0 release. Profiles written by that release list every kind
 /// up to this one.
-const LAST_AT_FIRST: FaultKind = FaultKind::Reset;
+const LAST_ORIGINAL_KIND: FaultKind = FaultKind::Reset;
 
 impl FaultKind {
     /// Returns the fault kinds of the first release. A profile with a weight for each of them is
     /// assumed to have been written by `sim fuzz --out`.
-    pub(in crate::fuzz) fn first() -> impl Iterator<Item = FaultKind> {
-        FaultKind::all().take_while(|&kind| kind <= LAST_AT_FIRST)
+    pub(in crate::fuzz) fn original() -> impl Iterator<Item = FaultKind> {
+        FaultKind::all().take_while(|&kind| kind <= LAST_ORIGINAL_KIND)
     }
 
     pub fn all() -> impl ExactSizeIterator<Item = FaultKind> {
         FACTS.iter().map(|(kind, ..)| *kind)
     }
 
-    fn facts(self) -> &'static Facts {
+    fn info(self) -> &'static KindInfo {
         &FACTS[self as usize]
     }
 
     /// Returns the name used in profiles.
     #[must_use]
     pub fn name(self) -> &'static str {
-        self.facts().1
+        self.info().1
     }
 
     #[must_use]
-    pub fn doer(self) -> Doer {
-        self.facts().2
+    pub fn source(self) -> FaultSource {
+        self.info().2
     }
 
     /// Returns the relative frequency of this kind in the default profile.
     #[must_use]
-    pub fn usual_weight(self) -> u32 {
-        self.facts().3
+    pub fn default_weight(self) -> u32 {
+        self.info().3
     }
 
     #[must_use]
-    pub fn sentence(self) -> &'static str {
-        self.facts().4
+    pub fn description(self) -> &'static str {
+        self.info().4
     }
 
     #[must_use]
@@ -135,7 +135,7 @@ impl FaultKind {
 
     /// Maps similar kinds to one representative for deduplicating findings. For example, it rarely
     /// matters why a node is unresponsive.
-    fn alike(self) -> FaultKind {
+    fn representative(self) -> FaultKind {
         match self {
             FaultKind::KillForGood
             | FaultKind::Segfault
@@ -148,7 +148,7 @@ impl FaultKind {
             FaultKind::RemoveNode => FaultKind::Forget,
             FaultKind::Force => FaultKind::Failover,
             FaultKind::Meet => FaultKind::Reset,
-            network if network.doer() == Doer::Network => FaultKind::Partition,
+            network if network.source() == FaultSource::Network => FaultKind::Partition,
             other => other,
         }
     }
@@ -158,7 +158,7 @@ impl FaultKind {
     pub fn of(line: &str) -> Option<FaultKind> {
         let words: Vec<&str> = line.split(' ').collect();
         let words = match &words[..] {
-            ["after", _, rest @ ..] => rest,
+            ["after", _, tail @ ..] => tail,
             all => all,
         };
         Some(match words {
@@ -193,7 +193,7 @@ impl FaultKind {
             ["redis-cli", "--cluster", "del-node", ..] => FaultKind::RemoveNode,
             ["redis-cli", "--cluster", "reshard", ..] => FaultKind::Reshard,
             ["abort", ..] => FaultKind::AbortReshard,
-            ["redis-cli", "-p", _, "cluster", order @ ..] => match order {
+            ["redis-cli", "-p", _, "cluster", command @ ..] => match command {
                 ["failover"] => FaultKind::Failover,
                 ["failover", "force"] => FaultKind::Force,
                 ["failover", ..] => FaultKind::Takeover,
@@ -251,7 +251,7 @@ impl Kinds {
     /// Like `include`, but treats similar kinds as equal.
     #[must_use]
     pub fn resemble(self, others: Kinds) -> bool {
-        let alike = |kinds: Kinds| kinds.iter().map(FaultKind::alike).collect::<Kinds>();
+        let alike = |kinds: Kinds| kinds.iter().map(FaultKind::representative).collect::<Kinds>();
         alike(self).include(alike(others))
     }
 
@@ -268,8 +268,8 @@ impl FromIterator<FaultKind> for Kinds {
 
 impl fmt::Display for Kinds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, kind) in self.iter().enumerate() {
-            write!(f, "{}{kind}", if place == 0 { "" } else { ", " })?;
+        for (index, kind) in self.iter().enumerate() {
+            write!(f, "{}{kind}", if index == 0 { "" } else { ", " })?;
         }
         Ok(())
     }
@@ -280,7 +280,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_weakness_is_the_same_whatever_keeps_a_node_from_answering() {
+    fn similar_kinds_resemble_each_other() {
         let kinds = |all: &[FaultKind]| all.iter().copied().collect::<Kinds>();
         assert!(kinds(&[FaultKind::Power, FaultKind::Force]).resemble(kinds(&[FaultKind::Kill])));
         assert!(kinds(&[FaultKind::Swizzle]).resemble(kinds(&[FaultKind::OneWay])));
@@ -291,9 +291,9 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_stands_at_its_place() {
-        for (place, kind) in FaultKind::all().enumerate() {
-            assert_eq!(kind as usize, place);
+    fn kinds_are_listed_in_declaration_order() {
+        for (index, kind) in FaultKind::all().enumerate() {
+            assert_eq!(kind as usize, index);
             assert_eq!(FaultKind::named(kind.name()), Some(kind));
         }
     }

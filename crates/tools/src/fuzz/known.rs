@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use serde::Deserialize;
 
 use crate::fuzz::campaign::Finding;
-use crate::fuzz::cause::{BreachCause, RuleChange};
+use crate::fuzz::cause::{ViolationCause, RuleChange};
 use crate::fuzz::signature::Signature;
 use sim_engine::invariants::Invariant;
 
@@ -24,7 +24,7 @@ pub struct Weakness {
     /// The violations that this weakness can cause. If its fix removes any other violation, that is
     /// either a timing coincidence or a new weakness.
     #[serde(default)]
-    can_break: Vec<Breakable>,
+    can_break: Vec<SignaturePattern>,
     /// Whether the weakness requires a rare event, in which case it is checked before all others.
     #[serde(default)]
     is_special: bool,
@@ -40,16 +40,16 @@ pub struct Weakness {
 /// Matches either all violations of an invariant or a single signature.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 #[serde(untagged)]
-enum Breakable {
+enum SignaturePattern {
     AnyWay(Invariant),
     OneWay(Signature),
 }
 
-impl Breakable {
+impl SignaturePattern {
     fn includes(&self, signature: &Signature) -> bool {
         match self {
-            Breakable::AnyWay(invariant) => *invariant == signature.invariant,
-            Breakable::OneWay(own) => own == signature,
+            SignaturePattern::AnyWay(invariant) => *invariant == signature.invariant,
+            SignaturePattern::OneWay(own) => own == signature,
         }
     }
 }
@@ -73,40 +73,40 @@ impl Weakness {
 
     /// Returns the weakness that `change` fixes.
     #[must_use]
-    pub fn that_ends(change: RuleChange) -> Option<&'static Weakness> {
+    pub fn fixed_by(change: RuleChange) -> Option<&'static Weakness> {
         ALL.iter().find(|weakness| weakness.ends == Some(change))
     }
 
     /// Returns the fixes for all known weaknesses in priority order.
-    pub(super) fn remedies() -> impl Iterator<Item = RuleChange> {
+    pub(super) fn fixes() -> impl Iterator<Item = RuleChange> {
         ALL.iter().filter_map(|weakness| weakness.ends)
     }
 
     /// Returns the fixes for the weaknesses that can cause `signature`.
-    pub(super) fn remedies_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
-        Weakness::that_can_break(signature).filter_map(|weakness| weakness.ends)
+    pub(super) fn fixes_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
+        Weakness::candidates_for(signature).filter_map(|weakness| weakness.ends)
     }
 
-    /// Like `remedies_for`, but only for weaknesses that require a rare event.
-    pub(super) fn special_remedies_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
-        let special = Weakness::that_can_break(signature).filter(|weakness| weakness.is_special);
+    /// Like `fixes_for`, but only for weaknesses that require a rare event.
+    pub(super) fn special_fixes_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
+        let special = Weakness::candidates_for(signature).filter(|weakness| weakness.is_special);
         special.filter_map(|weakness| weakness.ends)
     }
 
-    fn that_can_break(signature: &Signature) -> impl Iterator<Item = &'static Weakness> {
+    fn candidates_for(signature: &Signature) -> impl Iterator<Item = &'static Weakness> {
         ALL.iter().filter(|weakness| weakness.can_break.iter().any(|it| it.includes(signature)))
     }
 
     /// Returns the protocol limitation that explains `signature`.
     #[must_use]
-    pub fn that_breaks(signature: &Signature) -> Option<&'static Weakness> {
+    pub fn limitation_for(signature: &Signature) -> Option<&'static Weakness> {
         let breaks = |it: &&Weakness| it.breaks.contains(signature);
-        Weakness::that_always_breaks(signature).or_else(|| ALL.iter().find(breaks))
+        Weakness::certain_limitation_for(signature).or_else(|| ALL.iter().find(breaks))
     }
 
     /// Returns the protocol limitation that explains `signature` even if a rule change removes it.
     #[must_use]
-    pub fn that_always_breaks(signature: &Signature) -> Option<&'static Weakness> {
+    pub fn certain_limitation_for(signature: &Signature) -> Option<&'static Weakness> {
         ALL.iter().find(|weakness| weakness.always.contains(signature))
     }
 
@@ -114,8 +114,8 @@ impl Weakness {
     #[must_use]
     pub fn of(finding: &Finding) -> Option<&'static Weakness> {
         match &finding.cause {
-            BreachCause::Known(weakness) => Some(weakness),
-            BreachCause::Several(weaknesses) => weaknesses.first().copied(),
+            ViolationCause::Known(weakness) => Some(weakness),
+            ViolationCause::Several(weaknesses) => weaknesses.first().copied(),
             _ => None,
         }
     }
@@ -129,16 +129,16 @@ mod tests {
     use sim_store::rules::Version;
 
     #[test]
-    fn the_list_can_be_read() {
+    fn known_toml_is_valid() {
         let file: toml::Table = include_str!("known.toml").parse().unwrap();
         assert_eq!(ALL.len(), file["weakness"].as_array().unwrap().len());
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        for (place, weakness) in ALL.iter().enumerate() {
+        for (index, weakness) in ALL.iter().enumerate() {
             let Weakness { link, ends, can_break, breaks, always, .. } = weakness;
             assert_eq!(ends.is_some(), !can_break.is_empty(), "{link}");
             assert!(link.starts_with("https://") || root.join(link).exists(), "{link}");
             assert_eq!(ends.is_none(), !breaks.is_empty() || !always.is_empty(), "{link}");
-            let is_new = ends.is_none() || ALL[..place].iter().all(|before| before.ends != *ends);
+            let is_new = ends.is_none() || ALL[..index].iter().all(|before| before.ends != *ends);
             assert!(is_new, "{ends:?} is listed twice");
         }
     }
@@ -150,8 +150,8 @@ mod tests {
             assert!(id.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'), "{id}");
             assert!(ALL.iter().all(|other| (other.id == *id) == (other.name == *name)), "{id}");
             let specific = can_break.iter().filter_map(|breakable| match breakable {
-                Breakable::AnyWay(_) => None,
-                Breakable::OneWay(signature) => Some(signature),
+                SignaturePattern::AnyWay(_) => None,
+                SignaturePattern::OneWay(signature) => Some(signature),
             });
             for signature in specific.chain(breaks).chain(always) {
                 assert_ne!(signature.id(), signature.way, "unknown violation ID in {id}");
@@ -160,17 +160,17 @@ mod tests {
     }
 
     #[test]
-    fn the_remedies_of_a_version_can_be_followed_together() {
+    fn fixes_for_a_version_are_compatible() {
         for (name, version) in Version::ALL {
-            let remedies = RuleChange::remedies(version);
-            let rules: BTreeSet<&str> = remedies.iter().map(|change| change.rule.name()).collect();
-            assert_eq!(rules.len(), remedies.len(), "{name}: a rule is changed twice");
+            let fixes = RuleChange::fixes(version);
+            let rules: BTreeSet<&str> = fixes.iter().map(|change| change.rule.name()).collect();
+            assert_eq!(rules.len(), fixes.len(), "{name}: a rule is changed twice");
             let apply = |version: Version, change: &RuleChange| match change.has {
                 true => version.with(change.rule),
                 false => version.without(change.rule),
             };
-            let mended = remedies.iter().fold(version, apply);
-            assert!(mended.contradiction().is_none(), "{name}");
+            let fixed = fixes.iter().fold(version, apply);
+            assert!(fixed.contradiction().is_none(), "{name}");
         }
     }
 }

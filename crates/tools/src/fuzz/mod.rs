@@ -18,22 +18,22 @@
 pub mod campaign;
 pub mod cause;
 mod change;
-mod changed_runs;
-mod draw;
+mod triage;
+mod generate;
 pub mod effects;
 mod evidence;
-mod first;
-mod first_effect;
+mod find_first;
+mod divergence;
 pub mod kind;
 pub mod known;
 pub(crate) mod legacy;
 mod names;
 pub mod profile;
-pub mod reached;
+pub mod coverage;
 pub mod shrink;
 mod signature;
 pub mod tally;
 pub mod trial;
 
-pub use draw::{Ground, NoGround};
+pub use generate::{BaseScenario, InvalidBaseScenario};
 pub use signature::Signature;

@@ -3,10 +3,10 @@
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::fuzz::cause::{BreachCause, RuleChange};
+use crate::fuzz::cause::{ViolationCause, RuleChange};
 use crate::fuzz::kind::{FaultKind, Kinds};
 
-macro_rules! stands_by_name {
+macro_rules! serde_by_name {
     ($($type:ty: $read:expr,)+) => {$(
         impl Serialize for $type {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -24,8 +24,8 @@ macro_rules! stands_by_name {
     )+};
 }
 
-stands_by_name! {
-    BreachCause: BreachCause::named,
+serde_by_name! {
+    ViolationCause: ViolationCause::named,
     RuleChange: RuleChange::named,
     FaultKind: FaultKind::named,
     Kinds: kinds,
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn kinds_round_trip_through_strings() {
         for all in [
             vec![],
             vec![FaultKind::Kill],

@@ -8,7 +8,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::fuzz::legacy;
-use sim_engine::invariants::{Breach, Invariant, violation_id, violation_message};
+use sim_engine::invariants::{Violation, Invariant, violation_id, violation_message};
 
 /// An invariant and the kind of violation, without times or nodes.
 ///
@@ -22,8 +22,8 @@ pub struct Signature {
 
 impl Signature {
     #[must_use]
-    pub fn of(breach: &Breach) -> Signature {
-        Signature { invariant: breach.invariant, way: breach.way.into() }
+    pub fn of(violation: &Violation) -> Signature {
+        Signature { invariant: violation.invariant, way: violation.way.into() }
     }
 
     /// Returns the stable ID of this kind of violation, such as `voted-twice`.
@@ -40,8 +40,8 @@ impl Signature {
         Some(Signature { invariant: Invariant::named(invariant)?, way })
     }
 
-    pub(super) fn is_of(&self, breach: &Breach) -> bool {
-        breach.invariant == self.invariant && breach.way == self.way
+    pub(super) fn is_of(&self, violation: &Violation) -> bool {
+        violation.invariant == self.invariant && violation.way == self.way
     }
 
     /// Returns the key that orders the signatures of one invariant.

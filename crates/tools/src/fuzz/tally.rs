@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::fuzz::kind::{FaultKind, Kinds};
-use crate::fuzz::reached::RuleHit;
+use crate::fuzz::coverage::RuleHit;
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial::TrialResult;
 use sim_engine::invariants::{Invariant, WritesDone};
@@ -109,8 +109,8 @@ impl Tally {
         self.writes.add(verdict.report.writes());
         let longest_us = verdict.report.served_twice().0;
         self.served_twice.add(ServedTwice { plans: u64::from(longest_us > 0), longest_us });
-        for (&turn, count) in &verdict.reached.0 {
-            *self.reached.entry(turn).or_default() += count;
+        for (&hit, count) in &verdict.reached.0 {
+            *self.reached.entry(hit).or_default() += count;
         }
         for invariant in Invariant::ALL {
             *self.examined.entry(invariant).or_default() += verdict.report.count(invariant);
@@ -127,17 +127,17 @@ impl Tally {
         }
         self.writes.add(&other.writes);
         self.served_twice.add(other.served_twice);
-        for (&turn, count) in &other.reached {
-            *self.reached.entry(turn).or_default() += count;
+        for (&hit, count) in &other.reached {
+            *self.reached.entry(hit).or_default() += count;
         }
         for (&invariant, count) in &other.examined {
             *self.examined.entry(invariant).or_default() += count;
         }
-        for (signature, theirs) in &other.broken {
-            self.broken.entry(signature.clone()).or_default().merge(theirs);
+        for (signature, hits) in &other.broken {
+            self.broken.entry(signature.clone()).or_default().merge(hits);
         }
-        for (signature, theirs) in &other.altered {
-            self.altered.entry(signature.clone()).or_default().merge(theirs);
+        for (signature, hits) in &other.altered {
+            self.altered.entry(signature.clone()).or_default().merge(hits);
         }
     }
 
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_simplest_plans_are_kept_in_whatever_order_they_come() {
+    fn simplest_cases_do_not_depend_on_order() {
         let all: [(&[FaultKind], u64); 4] = [(&TWO, 1), (&KILL, 9), (&OTHER, 5), (&KILL, 7)];
         let expected =
             [(KILL.into_iter().collect(), Seed(7)), (OTHER.into_iter().collect(), Seed(5))];

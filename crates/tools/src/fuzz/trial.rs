@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use crate::fuzz::reached::Reached;
+use crate::fuzz::coverage::Reached;
 use crate::fuzz::signature::Signature;
 use sim_engine::invariants::{Invariant, Report};
 use sim_engine::world::Observer;
@@ -55,21 +55,21 @@ pub fn expected(plan: &Plan) -> Vec<Invariant> {
 /// Returns a copy of `file` without injected defects, or `None` if it has none.
 #[must_use]
 pub fn without_defects(file: &ScenarioFile) -> Option<ScenarioFile> {
-    let mut sound = file.clone();
-    if let Some(cluster) = &mut sound.cluster {
+    let mut fixed = file.clone();
+    if let Some(cluster) = &mut fixed.cluster {
         cluster.value.defects = None;
     }
-    for node in &mut sound.node {
+    for node in &mut fixed.node {
         node.value.defects = None;
     }
-    (sound != *file).then_some(sound)
+    (fixed != *file).then_some(fixed)
 }
 
 /// Returns a copy of `file` without rule overrides, or `None` if it has none.
 pub(super) fn without_changed_rules(file: &ScenarioFile) -> Option<ScenarioFile> {
-    let mut usual = file.clone();
-    usual.cluster.as_mut()?.value.rules.take()?;
-    Some(usual)
+    let mut baseline = file.clone();
+    baseline.cluster.as_mut()?.value.rules.take()?;
+    Some(baseline)
 }
 
 /// Runs a test case, stopping early once the cluster is quiescent.
@@ -86,18 +86,18 @@ pub fn judge_to_the_end(plan: &Plan) -> TrialResult {
 
 /// Returns the subset of `targets` that [`judge`] would report, stopping as soon as all of them
 /// have occurred.
-pub(super) fn broken_of(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signature> {
+pub(super) fn triggered(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signature> {
     run_for(plan, targets, options(true), None).broken
 }
 
 /// Returns true if `plan` triggers `target` when it is reseeded partway through the run.
-pub(super) fn breaks_with(plan: &Plan, target: &Signature, late_seed: LateSeed) -> bool {
+pub(super) fn violates_with(plan: &Plan, target: &Signature, late_seed: LateSeed) -> bool {
     !run_for(plan, &[target], options(true), Some(late_seed)).broken.is_empty()
 }
 
 /// Returns true if both [`judge`] and [`judge_to_the_end`] would report `target` by the time
 /// `until`.
-pub(super) fn breaks(plan: &Plan, target: &Signature, until: Option<Time>) -> bool {
+pub(super) fn violates(plan: &Plan, target: &Signature, until: Option<Time>) -> bool {
     let run =
         |ends_at_rest| run_for(plan, &[target], Options { until, ..options(ends_at_rest) }, None);
     let early = run(true);
@@ -108,20 +108,20 @@ pub(super) fn breaks(plan: &Plan, target: &Signature, until: Option<Time>) -> bo
 
 /// Returns the time at which `plan` triggers `target`, or `None` if it does not. Returns
 /// `Some(None)` if the violation is a missed deadline and is not tied to an event.
-pub(super) fn find_breach(plan: &Plan, target: &Signature) -> Option<Option<Time>> {
-    let is_broken = |report: &Report| report.breaches().any(|it| target.is_of(it));
-    let report = runner::run_until_broken(plan, &options(true), None, &is_broken).report?;
-    let breach = report.breaches().find(|breach| target.is_of(breach))?;
-    Some((breach.event != EventId::OUTSIDE).then_some(breach.at))
+pub(super) fn violation_time(plan: &Plan, target: &Signature) -> Option<Option<Time>> {
+    let is_broken = |report: &Report| report.violations().any(|it| target.is_of(it));
+    let report = runner::run_until_violation(plan, &options(true), None, &is_broken).report?;
+    let violation = report.violations().find(|violation| target.is_of(violation))?;
+    Some((violation.event != EventId::OUTSIDE).then_some(violation.at))
 }
 
 /// Returns the number of events in a run of `plan`.
-pub(super) fn length(plan: &Plan) -> u64 {
+pub(super) fn event_count(plan: &Plan) -> u64 {
     runner::run(plan, &options(true), &mut Silence).summary.stats.events
 }
 
 /// The result of a run that looks only for specific violations.
-struct SoughtBreaches {
+struct TargetedRun {
     /// The targets that occurred.
     broken: BTreeSet<Signature>,
     /// Whether the run stopped early because all targets had occurred.
@@ -133,14 +133,14 @@ fn run_for(
     targets: &[&Signature],
     options: Options,
     late_seed: Option<LateSeed>,
-) -> SoughtBreaches {
+) -> TargetedRun {
     let is_broken =
-        |report: &Report, target: &Signature| report.breaches().any(|it| target.is_of(it));
+        |report: &Report, target: &Signature| report.violations().any(|it| target.is_of(it));
     let is_enough = |report: &Report| targets.iter().all(|target| is_broken(report, target));
-    let finished = runner::run_until_broken(plan, &options, late_seed, &is_enough);
+    let finished = runner::run_until_violation(plan, &options, late_seed, &is_enough);
     let report = finished.report.unwrap_or_default();
     let broken = targets.iter().copied().filter(|target| is_broken(&report, target));
-    SoughtBreaches {
+    TargetedRun {
         broken: broken.cloned().collect(),
         is_cut_short: finished.summary.ending == Ending::Unheard,
     }
@@ -162,7 +162,7 @@ fn run(plan: &Plan, ends_at_rest: bool) -> TrialResult {
     let observer = Some(Box::new(Rc::clone(&reached)) as Box<dyn Observer>);
     let finished = runner::run_watched(plan, &options, &mut Silence, observer);
     let report = finished.report.unwrap_or_default();
-    let broken = report.breaches().map(Signature::of).collect();
+    let broken = report.violations().map(Signature::of).collect();
     TrialResult { ending: finished.summary.ending, broken, report, reached: reached.take() }
 }
 
@@ -174,12 +174,12 @@ mod tests {
     use sim_store::rng::Seed;
 
     #[test]
-    fn a_drawn_plan_runs_as_its_text_does() {
+    fn generated_case_runs_like_its_text() {
         for (version, seed) in ["6.2.3", "redis-8.10", "valkey-9.1"].into_iter().cycle().zip(0..12)
         {
             let mut profile = Profile::default();
             profile.version = Some(version);
-            let case = crate::fuzz::draw::case(Seed(seed), &profile, None);
+            let case = crate::fuzz::generate::case(Seed(seed), &profile, None);
             let run = |plan: Plan| runner::run(&plan, &options(true), &mut Silence);
             let direct = run(case.plan().unwrap());
             let written = run(load(&case.into_file()).unwrap());
@@ -189,24 +189,24 @@ mod tests {
     }
 
     #[test]
-    fn a_run_for_one_answer_gives_that_of_whole_runs() {
+    fn targeted_run_agrees_with_full_run() {
         let campaign = Campaign { profile: Profile::default(), ground: None };
-        let mut asked = 0;
+        let mut checked = 0;
         for seed in 0..8 {
             let plan = load(&campaign.plan(Seed(seed))).unwrap();
             let (early, whole) = (judge(&plan).broken, judge_to_the_end(&plan).broken);
             for target in early.union(&whole) {
                 let is_in_both = early.contains(target) && whole.contains(target);
-                assert_eq!(breaks(&plan, target, None), is_in_both, "{seed}: {target}");
-                assert_eq!(broken_of(&plan, &[target]).contains(target), early.contains(target));
-                if let Some(at) = find_breach(&plan, target).flatten().filter(|_| is_in_both) {
+                assert_eq!(violates(&plan, target, None), is_in_both, "{seed}: {target}");
+                assert_eq!(triggered(&plan, &[target]).contains(target), early.contains(target));
+                if let Some(at) = violation_time(&plan, target).flatten().filter(|_| is_in_both) {
                     let [before, then] = [Time(at.0 - 1), at].map(Some);
-                    assert!(!breaks(&plan, target, before), "{seed}: {target}");
-                    assert!(breaks(&plan, target, then), "{seed}: {target}");
+                    assert!(!violates(&plan, target, before), "{seed}: {target}");
+                    assert!(violates(&plan, target, then), "{seed}: {target}");
                 }
-                asked += 1;
+                checked += 1;
             }
         }
-        assert!(asked > 0);
+        assert!(checked > 0);
     }
 }

@@ -48,8 +48,8 @@ pub fn prepare_server(
     files.config.lines().try_for_each(|line| allowlist.config_line(line))?;
     let mut nodes = files.nodes_conf.unwrap_or_default().lines();
     nodes.try_for_each(|line| allowlist.nodes_conf_line(line))?;
-    let folder = group.folder().join(directory_name(files.name));
-    let server = Server::new(program, folder, port, files.config, settings)?;
+    let directory = group.directory().join(directory_name(files.name));
+    let server = Server::new(program, directory, port, files.config, settings)?;
     if let Some(text) = files.nodes_conf {
         let path = server.file("nodes.conf");
         fs::write(&path, text).map_err(RealError::refused(format!("write {}", path.display())))?;
@@ -200,7 +200,7 @@ impl CheckedCli {
             _ => std::path::absolute(program).map_err(cannot)?,
         };
         let mut command = Command::new(path);
-        command.args(arguments).current_dir(group.folder()).env("HOME", group.folder());
+        command.args(arguments).current_dir(group.directory()).env("HOME", group.directory());
         for brand in ["REDISCLI", "VALKEYCLI"] {
             // The user's history and preferences must neither affect the run nor be changed by it.
             command.env(format!("{brand}_HISTFILE"), "/dev/null");
@@ -230,8 +230,8 @@ impl CheckedCli {
 
     /// Returns the text on the terminal so far, including typed lines.
     #[must_use]
-    pub fn shown(&self) -> String {
-        self.terminal.shown()
+    pub fn screen_text(&self) -> String {
+        self.terminal.screen_text()
     }
 
     /// Returns the exit code, once the program has exited.
@@ -260,7 +260,7 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(20);
 
     #[test]
-    fn a_client_sends_no_byte_of_a_refused_command() {
+    fn refused_command_is_not_sent() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let foreign = CheckedClient::connect(&Allowlist::new([]), address, TIMEOUT);
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn redis_cli_receives_neither_refused_arguments_nor_refused_lines() {
+    fn refused_input_never_reaches_redis_cli() {
         let (allowlist, group) = (Allowlist::loopback([7000]), ProcessGroup::new(None).unwrap());
         let start = |line: &str| {
             let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_gets_only_allowed_files_inside_the_directory_of_the_run() {
+    fn server_files_are_checked_and_stay_in_the_run_directory() {
         let (allowlist, group) = (Allowlist::loopback([7000]), ProcessGroup::new(None).unwrap());
         let prepare = |config, nodes_conf| {
             let files = ServerFiles { name: "../a:7000", config, nodes_conf };
@@ -298,8 +298,8 @@ mod tests {
         assert!(matches!(prepare("hz 10\ndir ..\n", None), Err(RealError::NotAllowed(_))));
         let foreign = Some("id 127.0.0.1:7001@17001 master");
         assert!(matches!(prepare("", foreign), Err(RealError::NotAllowed(_))));
-        assert_eq!(fs::read_dir(group.folder()).unwrap().count(), 0);
+        assert_eq!(fs::read_dir(group.directory()).unwrap().count(), 0);
         let server = prepare("hz 10\n", None).unwrap();
-        assert_eq!(server.file("redis.conf"), group.folder().join("-.-a-7000/redis.conf"));
+        assert_eq!(server.file("redis.conf"), group.directory().join("-.-a-7000/redis.conf"));
     }
 }

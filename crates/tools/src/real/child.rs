@@ -16,7 +16,7 @@ use rustix::process::{self, Pid, Signal, WaitOptions};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
 use crate::real::group::GuardedGroup;
-use crate::real::{GLANCE, RealError};
+use crate::real::{POLL_INTERVAL, RealError};
 
 /// The time between a forwarded signal and SIGKILL.
 pub const GRACE: Duration = Duration::from_secs(10);
@@ -35,7 +35,7 @@ pub struct SupervisedCommand {
     /// Children that do not belong to the command: the guard, and any inherited through `exec`.
     unrelated: BTreeSet<i32>,
     /// The termination signal that was sent, and the deadline for SIGKILL.
-    ending: Option<(Signal, Instant)>,
+    termination: Option<(Signal, Instant)>,
     /// The processes outside the group that have already been sent the termination signal.
     signalled: BTreeSet<i32>,
     terminal: Option<File>,
@@ -61,7 +61,7 @@ impl SupervisedCommand {
             group: None,
             exit_code: None,
             unrelated: children().into_iter().map(Pid::as_raw_pid).collect(),
-            ending: None,
+            termination: None,
             signalled: BTreeSet::new(),
             terminal: File::open("/dev/tty").ok(),
             has_terminal: false,
@@ -83,8 +83,8 @@ impl SupervisedCommand {
     }
 
     fn end_within(&mut self, signal: Signal, grace: Duration) {
-        if self.ending.is_none() {
-            self.ending = Some((signal, Instant::now() + grace));
+        if self.termination.is_none() {
+            self.termination = Some((signal, Instant::now() + grace));
             self.signal_group(signal);
             // A stopped process cannot handle the signal until it is continued.
             self.signal_group(Signal::CONT);
@@ -98,7 +98,7 @@ impl SupervisedCommand {
         if self.exit_code.is_some() {
             self.end_within(Signal::TERM, LEFTOVER_GRACE);
         }
-        let (signal, deadline) = self.ending?;
+        let (signal, deadline) = self.termination?;
         let alive = self.alive();
         if alive.is_empty() || Instant::now() >= deadline {
             self.kill();
@@ -126,7 +126,7 @@ impl SupervisedCommand {
             if self.alive().into_iter().filter(is_killed).count() == 0 {
                 return;
             }
-            std::thread::sleep(GLANCE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 

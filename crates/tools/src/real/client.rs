@@ -8,7 +8,7 @@ use sim_engine::codec::{Replies, write_command};
 use sim_store::resp::{Args, Reply};
 
 /// The default read timeout.
-const PATIENCE: Duration = Duration::from_secs(60);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A blocking connection to a Redis server.
 #[derive(Debug)]
@@ -20,17 +20,17 @@ pub struct RespClient {
 impl RespClient {
     /// Connects with the default read timeout.
     pub fn connect(host: &str, port: u16) -> io::Result<RespClient> {
-        RespClient::over(TcpStream::connect((host, port))?, PATIENCE)
+        RespClient::from_stream(TcpStream::connect((host, port))?, DEFAULT_TIMEOUT)
     }
 
     /// Connects with a timeout, which also applies to every later read.
-    pub fn connect_within(address: SocketAddr, patience: Duration) -> io::Result<RespClient> {
-        RespClient::over(TcpStream::connect_timeout(&address, patience)?, patience)
+    pub fn connect_within(address: SocketAddr, timeout: Duration) -> io::Result<RespClient> {
+        RespClient::from_stream(TcpStream::connect_timeout(&address, timeout)?, timeout)
     }
 
-    fn over(stream: TcpStream, patience: Duration) -> io::Result<RespClient> {
+    fn from_stream(stream: TcpStream, timeout: Duration) -> io::Result<RespClient> {
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(patience))?;
+        stream.set_read_timeout(Some(timeout))?;
         Ok(RespClient { reader: BufReader::new(stream), replies: Replies::default() })
     }
 
@@ -45,14 +45,14 @@ impl RespClient {
         if command[0].eq_ignore_ascii_case(b"sync") {
             return self.read_snapshot();
         }
-        self.hear()
+        self.read_reply()
     }
 
     /// Reads the next reply or pub/sub message.
     ///
     /// # Errors
     /// Fails if the connection is lost or the read times out.
-    pub fn hear(&mut self) -> io::Result<Reply> {
+    pub fn read_reply(&mut self) -> io::Result<Reply> {
         loop {
             let reply = self.replies.take();
             if let Some(reply) = reply.map_err(|bad| bad_data(&bad.to_string()))? {

@@ -22,11 +22,11 @@ pub(super) struct GuardedGroup {
 }
 
 impl GuardedGroup {
-    /// Starts the guard process, which removes `folder` if this process dies. An empty path
+    /// Starts the guard process, which removes `directory` if this process dies. An empty path
     /// disables the removal.
-    pub(super) fn new(folder: &Path) -> Result<GuardedGroup, RealError> {
+    pub(super) fn new(directory: &Path) -> Result<GuardedGroup, RealError> {
         let mut guard = Command::new("sh");
-        guard.args(["-c", GUARD, "guard"]).arg(folder);
+        guard.args(["-c", GUARD, "guard"]).arg(directory);
         guard.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let cannot = |cause| RealError::CannotRun { program: "sh".into(), cause };
         let mut group = GuardedGroup { guard: guard.process_group(0).spawn().map_err(cannot)? };
@@ -58,13 +58,13 @@ impl Drop for GuardedGroup {
 pub struct ProcessGroup {
     // Declared first so that the processes are killed before their directory is removed.
     group: GuardedGroup,
-    folder: GroupFolder,
+    directory: GroupDirectory,
 }
 
 #[derive(Debug)]
-enum GroupFolder {
+enum GroupDirectory {
     /// Removed on drop.
-    Passing(TempDir),
+    Temporary(TempDir),
     /// Left in place after the run.
     Kept(PathBuf),
 }
@@ -76,32 +76,32 @@ impl ProcessGroup {
     /// # Errors
     /// Fails if the directory cannot be created or the guard cannot be started.
     pub fn new(keep: Option<&Path>) -> Result<ProcessGroup, RealError> {
-        let folder = match keep {
+        let directory = match keep {
             Some(kept) => {
                 std::fs::create_dir_all(kept)
                     .map_err(RealError::refused(format!("create directory {}", kept.display())))?;
                 let kept = std::path::absolute(kept).unwrap_or_else(|_| kept.to_owned());
-                GroupFolder::Kept(kept)
+                GroupDirectory::Kept(kept)
             }
-            None => GroupFolder::Passing(
+            None => GroupDirectory::Temporary(
                 tempfile::Builder::new()
                     .prefix("sim-")
                     .tempdir()
                     .map_err(RealError::refused("create a temporary directory"))?,
             ),
         };
-        let removed = match &folder {
-            GroupFolder::Passing(folder) => folder.path(),
-            GroupFolder::Kept(_) => Path::new(""),
+        let removed = match &directory {
+            GroupDirectory::Temporary(folder) => folder.path(),
+            GroupDirectory::Kept(_) => Path::new(""),
         };
-        Ok(ProcessGroup { group: GuardedGroup::new(removed)?, folder })
+        Ok(ProcessGroup { group: GuardedGroup::new(removed)?, directory })
     }
 
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        match &self.folder {
-            GroupFolder::Passing(folder) => folder.path(),
-            GroupFolder::Kept(folder) => folder,
+    pub fn directory(&self) -> &Path {
+        match &self.directory {
+            GroupDirectory::Temporary(folder) => folder.path(),
+            GroupDirectory::Kept(folder) => folder,
         }
     }
 

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The interval at which conditions are polled.
-pub const GLANCE: Duration = Duration::from_millis(5);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// An error while starting or controlling real servers.
 #[derive(Debug, thiserror::Error)]
@@ -83,8 +83,8 @@ impl RealError {
     }
 }
 
-fn quoted(says: &str) -> String {
-    if says.is_empty() { String::new() } else { format!(": `--version` prints `{says}`") }
+fn quoted(output: &str) -> String {
+    if output.is_empty() { String::new() } else { format!(": `--version` prints `{output}`") }
 }
 
 /// Returns the last non-blank lines of a file, or nothing if it cannot be read.

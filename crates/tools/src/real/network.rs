@@ -29,11 +29,11 @@ const PORT_IN_MESSAGE: usize = 10;
 /// The position of the sender's node ID in a cluster bus message header.
 const ID_IN_MESSAGE: Range<usize> = 40..80;
 /// The REPLCONF option that precedes a replica's announced port.
-const REPLICA_SAYS: &[u8] = b"listening-port\r\n";
+const REPLICA_PORT_MARKER: &[u8] = b"listening-port\r\n";
 /// The argument that precedes the importing node's ID during an atomic slot migration.
-const IMPORTER_SAYS: &[u8] = b"NODE-ID\r\n";
+const IMPORTER_ID_MARKER: &[u8] = b"NODE-ID\r\n";
 /// The number of reads at the start of a connection that are inspected to identify the sender.
-const INTRODUCTIONS: u32 = 4;
+const IDENTIFYING_READS: u32 = 4;
 /// The sentinel node number for a client, or for a sender that has not been identified yet.
 const CLIENT: u32 = u32::MAX;
 
@@ -41,7 +41,7 @@ const CLIENT: u32 = u32::MAX;
 #[derive(Debug)]
 pub struct ProxyNetwork {
     shared: Arc<SharedPaths>,
-    doors: Vec<ProxyDoor>,
+    proxies: Vec<NodeProxy>,
 }
 
 #[derive(Debug)]
@@ -49,7 +49,7 @@ struct SharedPaths {
     paths: Mutex<Paths>,
     /// Notified when the paths change or the network shuts down.
     changed: Condvar,
-    is_over: AtomicBool,
+    is_shut_down: AtomicBool,
     /// The port that each node announces.
     announced: Vec<u16>,
     /// Maps the node IDs seen in bus messages to node numbers.
@@ -58,7 +58,7 @@ struct SharedPaths {
 
 /// The proxies for one server's client port and bus port.
 #[derive(Debug)]
-struct ProxyDoor {
+struct NodeProxy {
     node: NodeNo,
     announced: u16,
     real: u16,
@@ -84,7 +84,7 @@ impl ProxyNetwork {
     #[must_use]
     pub fn new(ports: &[(u16, u16)]) -> ProxyNetwork {
         let nodes = u32::try_from(ports.len()).unwrap_or(u32::MAX);
-        let door = |(node, &(announced, real)): (u32, &(u16, u16))| ProxyDoor {
+        let proxy = |(node, &(announced, real)): (u32, &(u16, u16))| NodeProxy {
             node: NodeNo(node),
             announced,
             real,
@@ -94,11 +94,11 @@ impl ProxyNetwork {
             shared: Arc::new(SharedPaths {
                 paths: Mutex::new(Paths::new(nodes)),
                 changed: Condvar::new(),
-                is_over: AtomicBool::new(false),
+                is_shut_down: AtomicBool::new(false),
                 announced: ports.iter().map(|(announced, _)| *announced).collect(),
                 ids: Mutex::default(),
             }),
-            doors: (0..).zip(ports).map(door).collect(),
+            proxies: (0..).zip(ports).map(proxy).collect(),
         }
     }
 
@@ -107,20 +107,20 @@ impl ProxyNetwork {
     /// # Errors
     /// If another process has taken a port.
     pub fn open(&mut self, node: NodeNo) -> Result<(), RealError> {
-        let door = &mut self.doors[node.index()];
-        if door.listening.is_some() {
+        let proxy = &mut self.proxies[node.index()];
+        if proxy.listening.is_some() {
             return Ok(());
         }
-        let listening = door
+        let listening = proxy
             .listening
             .insert(Listening { is_open: Arc::new(AtomicBool::new(true)), threads: Vec::new() });
         for (kind, offset) in [(PortKind::Clients, 0), (PortKind::Bus, BUS_OFFSET)] {
-            let port = door.announced + offset;
+            let port = proxy.announced + offset;
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
                 .map_err(RealError::refused(format!("listen on port {port}")))?;
-            let real = SocketAddr::from((Ipv4Addr::LOCALHOST, door.real + offset));
+            let real = SocketAddr::from((Ipv4Addr::LOCALHOST, proxy.real + offset));
             let (shared, is_open, node) =
-                (Arc::clone(&self.shared), Arc::clone(&listening.is_open), door.node);
+                (Arc::clone(&self.shared), Arc::clone(&listening.is_open), proxy.node);
             listening.threads.push(thread::spawn(move || {
                 for incoming in listener.incoming() {
                     if !is_open.load(Ordering::Relaxed) {
@@ -137,13 +137,13 @@ impl ProxyNetwork {
 
     /// Stops listening for a node, so that new connections are refused.
     pub fn close(&mut self, node: NodeNo) {
-        let door = &mut self.doors[node.index()];
-        let Some(Listening { is_open, threads }) = door.listening.take() else { return };
+        let proxy = &mut self.proxies[node.index()];
+        let Some(Listening { is_open, threads }) = proxy.listening.take() else { return };
         is_open.store(false, Ordering::Relaxed);
         for (offset, thread) in [0, BUS_OFFSET].into_iter().zip(threads) {
             // Connect once to wake the thread from `accept`, then join it. The kernel keeps
             // accepting connections until the listener is dropped.
-            if TcpStream::connect((Ipv4Addr::LOCALHOST, door.announced + offset)).is_ok() {
+            if TcpStream::connect((Ipv4Addr::LOCALHOST, proxy.announced + offset)).is_ok() {
                 let _ = thread.join();
             }
         }
@@ -163,9 +163,9 @@ impl ProxyNetwork {
 
 impl Drop for ProxyNetwork {
     fn drop(&mut self) {
-        self.shared.is_over.store(true, Ordering::Relaxed);
+        self.shared.is_shut_down.store(true, Ordering::Relaxed);
         self.shared.changed.notify_all();
-        (0..self.doors.len() as u32).for_each(|node| self.close(NodeNo(node)));
+        (0..self.proxies.len() as u32).for_each(|node| self.close(NodeNo(node)));
     }
 }
 
@@ -175,13 +175,13 @@ impl SharedPaths {
     }
 
     /// Blocks until data sent now would be delivered. Returns `None` if the network shuts down.
-    fn pass(&self, from: Site, to: Site) -> Option<()> {
+    fn wait_for_delivery(&self, from: Site, to: Site) -> Option<()> {
         let sent = Instant::now();
         self.wait_for_retry(DATA_RETRY, |paths| !paths.between(from, to).is_closed())?;
         let delay = self.lock().between(from, to).delay;
         // The clock's nanoseconds are random enough for jitter.
-        let lot = u64::from(sent.elapsed().subsec_nanos()) % (delay.high.0 - delay.low.0 + 1);
-        thread::sleep(Duration::from_micros(delay.low.0 + lot));
+        let jitter = u64::from(sent.elapsed().subsec_nanos()) % (delay.high.0 - delay.low.0 + 1);
+        thread::sleep(Duration::from_micros(delay.low.0 + jitter));
         Some(())
     }
 
@@ -192,7 +192,7 @@ impl SharedPaths {
             !paths.between(from, to).is_closed() && !paths.between(to, from).is_closed()
         };
         let waited = self.wait_for_retry(CONNECTION_RETRY, is_open)?;
-        (waited.is_zero() || !is_given_up(incoming)).then_some(())
+        (waited.is_zero() || !is_peer_closed(incoming)).then_some(())
     }
 
     /// Retries with exponential backoff until `is_open` returns true. Returns the total backoff, or
@@ -202,31 +202,31 @@ impl SharedPaths {
         first: Duration,
         is_open: impl Fn(&Paths) -> bool,
     ) -> Option<Duration> {
-        let begun = Instant::now();
+        let started = Instant::now();
         let mut retry = Duration::ZERO;
         loop {
             let mut paths = self.lock();
-            if self.is_over.load(Ordering::Relaxed) {
+            if self.is_shut_down.load(Ordering::Relaxed) {
                 return None;
             }
             if is_open(&paths) {
                 return Some(retry);
             }
-            while !is_open(&paths) && !self.is_over.load(Ordering::Relaxed) {
+            while !is_open(&paths) && !self.is_shut_down.load(Ordering::Relaxed) {
                 paths = self.changed.wait(paths).unwrap_or_else(PoisonError::into_inner);
             }
             drop(paths);
-            while begun.elapsed() > retry {
+            while started.elapsed() > retry {
                 retry = retry * 2 + first;
             }
-            self.wait(retry.saturating_sub(begun.elapsed()));
+            self.wait(retry.saturating_sub(started.elapsed()));
         }
     }
 
     /// Sleeps for `span`, returning early if the network shuts down.
     fn wait(&self, span: Duration) {
         let end = Instant::now() + span;
-        while !self.is_over.load(Ordering::Relaxed) && Instant::now() < end {
+        while !self.is_shut_down.load(Ordering::Relaxed) && Instant::now() < end {
             let rest = end.saturating_duration_since(Instant::now());
             thread::sleep(rest.min(Duration::from_millis(100)));
         }
@@ -253,19 +253,19 @@ impl SharedPaths {
                 Some(node)
             }
             PortKind::Clients => {
-                let port = || std::str::from_utf8(said_after(bytes, REPLICA_SAYS)?).ok();
-                let importer = || self.ids().get(said_after(bytes, IMPORTER_SAYS)?).copied();
+                let port = || std::str::from_utf8(argument_after(bytes, REPLICA_PORT_MARKER)?).ok();
+                let importer = || self.ids().get(argument_after(bytes, IMPORTER_ID_MARKER)?).copied();
                 port().and_then(|port| self.node_at(port.parse().ok()?)).or_else(importer)
             }
         }
     }
 }
 
-/// Returns the RESP argument that follows the marker `words`.
-fn said_after<'a>(bytes: &'a [u8], words: &[u8]) -> Option<&'a [u8]> {
-    let said = bytes.windows(words.len()).position(|part| part == words)?;
+/// Returns the RESP argument that follows the marker `marker`.
+fn argument_after<'a>(bytes: &'a [u8], marker: &[u8]) -> Option<&'a [u8]> {
+    let start = bytes.windows(marker.len()).position(|part| part == marker)?;
     // Skip the line with the bulk string's length.
-    let mut lines = bytes[said + words.len()..].split(|&byte| byte == b'\n');
+    let mut lines = bytes[start + marker.len()..].split(|&byte| byte == b'\n');
     Some(lines.nth(1)?.trim_ascii())
 }
 
@@ -286,29 +286,29 @@ fn bridge(
     };
     thread::scope(|scope| {
         scope.spawn(|| {
-            let mut heard = 0;
+            let mut reads = 0;
             pump(incoming, &outgoing, |bytes| {
-                if heard < INTRODUCTIONS {
-                    heard += 1;
+                if reads < IDENTIFYING_READS {
+                    reads += 1;
                     if let Some(node) = shared.sender(bytes, kind) {
                         sender.store(node, Ordering::Relaxed);
                     }
                 }
-                if heard == 1 {
+                if reads == 1 {
                     shared.establish(incoming, site(), node.into())?;
                 }
-                shared.pass(site(), node.into())
+                shared.wait_for_delivery(site(), node.into())
             })
         });
-        scope.spawn(|| pump(&outgoing, incoming, |_| shared.pass(node.into(), site())));
+        scope.spawn(|| pump(&outgoing, incoming, |_| shared.wait_for_delivery(node.into(), site())));
     });
 }
 
 /// Returns true if the peer has closed the connection, even if unread data remains.
-fn is_given_up(stream: &TcpStream) -> bool {
-    let mut asked = [PollFd::new(stream, PollFlags::RDHUP)];
+fn is_peer_closed(stream: &TcpStream) -> bool {
+    let mut fds = [PollFd::new(stream, PollFlags::RDHUP)];
     let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
-    poll(&mut asked, Some(&at_once)).is_ok_and(|closed| closed > 0)
+    poll(&mut fds, Some(&at_once)).is_ok_and(|closed| closed > 0)
 }
 
 /// Copies one stream to another, calling `pass` before each write. `pass` can block, and so also
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_that_is_given_up_before_a_cut_ends_delivers_nothing() {
+    fn connection_closed_during_a_cut_delivers_nothing() {
         let ports = ports::free(4).unwrap();
         let mut network = ProxyNetwork::new(&[(ports[0], ports[1]), (ports[2], ports[3])]);
         let server = TcpListener::bind((Ipv4Addr::LOCALHOST, ports[1] + BUS_OFFSET)).unwrap();
@@ -385,20 +385,20 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_gets_slots_says_its_id() {
+    fn importing_node_is_identified_by_its_id() {
         let network = ProxyNetwork::new(&[(7000, 7001), (7002, 7003)]);
         let id = [b'a'; 40];
         let command = [&b"*5\r\n$3\r\nCONF\r\n$7\r\nNODE-ID\r\n$40\r\n"[..], &id, b"\r\n"].concat();
         let mut message = [0; 80];
         message[PORT_IN_MESSAGE..][..2].copy_from_slice(&7002_u16.to_be_bytes());
         message[ID_IN_MESSAGE].copy_from_slice(&id);
-        let told = [(&command[..], PortKind::Clients), (&message, PortKind::Bus)];
-        let senders = [0, 1, 0].map(|at| network.shared.sender(told[at].0, told[at].1));
+        let inputs = [(&command[..], PortKind::Clients), (&message, PortKind::Bus)];
+        let senders = [0, 1, 0].map(|at| network.shared.sender(inputs[at].0, inputs[at].1));
         assert_eq!(senders, [None, Some(1), Some(1)]);
     }
 
     #[test]
-    fn what_is_sent_on_a_cut_path_arrives_when_it_is_mended() {
+    fn data_sent_during_a_cut_arrives_after_healing() {
         let ports = ports::free(4).unwrap();
         let mut network = ProxyNetwork::new(&[(ports[0], ports[1]), (ports[2], ports[3])]);
         echo(ports[1] + BUS_OFFSET);

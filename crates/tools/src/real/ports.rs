@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_that_is_taken_is_not_free() {
+    fn port_is_not_free_if_its_bus_port_is_bound() {
         let [port] = free(1).unwrap()[..] else { panic!("expected exactly one port") };
         let _server = TcpListener::bind((Ipv4Addr::LOCALHOST, port + BUS_OFFSET)).unwrap();
         assert!(!is_free(port));

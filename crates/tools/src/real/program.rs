@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::real::{GLANCE, RealError};
+use crate::real::{POLL_INTERVAL, RealError};
 
 /// How long to wait for `--version` before concluding that the program is not a server.
-const PATIENCE: Duration = Duration::from_secs(5);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A `redis-server` or `valkey-server` executable.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,9 +40,9 @@ impl ServerProgram {
     ///
     /// # Errors
     /// Fails if the program cannot be run, or is neither Redis nor Valkey.
-    pub fn ask(path: &Path) -> Result<ServerProgram, RealError> {
-        let says = version_text(path)?;
-        let first = says.lines().next().unwrap_or_default().trim();
+    pub fn detect(path: &Path) -> Result<ServerProgram, RealError> {
+        let output = version_text(path)?;
+        let first = output.lines().next().unwrap_or_default().trim();
         let brand = [("Redis server", Brand::Redis), ("Valkey server", Brand::Valkey)];
         let brand = brand.into_iter().find(|(begin, _)| first.starts_with(begin));
         let version = first.split_whitespace().find_map(|word| word.strip_prefix("v="));
@@ -77,12 +77,12 @@ fn version_text(path: &Path) -> Result<String, RealError> {
         .map_err(cannot)?;
     let begin = Instant::now();
     while child.try_wait().map_err(cannot)?.is_none() {
-        if begin.elapsed() > PATIENCE {
+        if begin.elapsed() > VERSION_TIMEOUT {
             let _ = child.kill();
             let _ = child.wait();
             return Err(RealError::NoServer { program: path.to_owned(), says: String::new() });
         }
-        std::thread::sleep(GLANCE);
+        std::thread::sleep(POLL_INTERVAL);
     }
     let output = child.wait_with_output().map_err(cannot)?;
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
@@ -93,10 +93,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_program_is_no_server() {
-        let error = ServerProgram::ask(Path::new("/bin/echo")).unwrap_err();
+    fn other_programs_are_rejected() {
+        let error = ServerProgram::detect(Path::new("/bin/echo")).unwrap_err();
         assert!(matches!(error, RealError::NoServer { .. }), "{error}");
-        let error = ServerProgram::ask(Path::new("/no/such/redis-server")).unwrap_err();
+        let error = ServerProgram::detect(Path::new("/no/such/redis-server")).unwrap_err();
         assert!(matches!(error, RealError::CannotRun { .. }), "{error}");
     }
 }

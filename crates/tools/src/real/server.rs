@@ -12,27 +12,27 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::real::client::RespClient;
 use crate::real::group::ProcessGroup;
-use crate::real::{GLANCE, RealError, last_lines};
+use crate::real::{POLL_INTERVAL, RealError, last_lines};
 use sim_store::resp::args;
 
 /// The timeout for a server to start or to shut down cleanly.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
+pub(crate) const SERVER_TIMEOUT: Duration = Duration::from_secs(40);
 /// The time allowed for writing a crash report. The crash handler can deadlock if the signal
 /// arrives during an allocation.
-pub(crate) const CRASH_REPORT: Duration = Duration::from_secs(3);
+pub(crate) const CRASH_REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The number of log lines to show when a server exits unexpectedly.
 const LAST_LINES: usize = 6;
 /// The name of the log file in a server's directory.
 pub const LOG: &str = "redis.log";
 /// The file that captures stdout and stderr, where errors go before the log is open.
-const PRINTED: &str = "printed.txt";
+const OUTPUT_FILE: &str = "printed.txt";
 
 /// A real server and its data directory. The process is killed on drop.
 #[derive(Debug)]
 pub struct Server {
     program: PathBuf,
     port: u16,
-    folder: PathBuf,
+    directory: PathBuf,
     settings: Vec<String>,
     process: Option<Child>,
     is_paused: AtomicBool,
@@ -47,20 +47,20 @@ impl Server {
     /// If the file cannot be written.
     pub fn new(
         program: &Path,
-        folder: PathBuf,
+        directory: PathBuf,
         port: u16,
         config: &str,
         settings: Vec<String>,
     ) -> Result<Server, RealError> {
-        let here = folder.display().to_string();
+        let here = directory.display().to_string();
         let cannot = || RealError::refused(format!("write to {here}"));
-        fs::create_dir_all(&folder).map_err(cannot())?;
-        fs::write(folder.join("redis.conf"), config).map_err(cannot())?;
+        fs::create_dir_all(&directory).map_err(cannot())?;
+        fs::write(directory.join("redis.conf"), config).map_err(cannot())?;
         let program = program.to_owned();
         Ok(Server {
             program,
             port,
-            folder,
+            directory,
             settings,
             process: None,
             is_paused: AtomicBool::new(false),
@@ -81,7 +81,7 @@ impl Server {
     /// Returns the path of a file in the server's directory, such as `nodes.conf`.
     #[must_use]
     pub fn file(&self, name: &str) -> PathBuf {
-        self.folder.join(name)
+        self.directory.join(name)
     }
 
     /// Returns the extra command-line arguments. Changes take effect on the next launch.
@@ -95,13 +95,13 @@ impl Server {
     /// If the program cannot be run.
     pub fn launch(&mut self, group: &ProcessGroup) -> Result<(), RealError> {
         let cannot = |cause| RealError::CannotRun { program: self.program.clone(), cause };
-        let printed = File::create(self.file(PRINTED)).map_err(cannot)?;
+        let printed = File::create(self.file(OUTPUT_FILE)).map_err(cannot)?;
         let mut command = Command::new(&self.program);
         command
             .arg(self.file("redis.conf"))
             .args(["--port", &self.port.to_string(), "--bind", "127.0.0.1"])
             .arg("--dir")
-            .arg(&self.folder)
+            .arg(&self.directory)
             .args(["--logfile", LOG, "--daemonize", "no"])
             .args(&self.settings)
             .env("TZ", "UTC")
@@ -120,21 +120,21 @@ impl Server {
     /// Fails if the process exits or the wait times out.
     pub fn wait_until_ready(&mut self) -> Result<(), RealError> {
         let begin = Instant::now();
-        while !self.answers() {
+        while !self.is_ready() {
             if !self.is_running() {
-                return Err(RealError::Died { last: self.last_words() });
+                return Err(RealError::Died { last: self.last_output() });
             }
-            if begin.elapsed() > PATIENCE {
+            if begin.elapsed() > SERVER_TIMEOUT {
                 let what = format!("the server on port {} to start", self.port);
-                return Err(RealError::InVain { what, waited: PATIENCE });
+                return Err(RealError::InVain { what, waited: SERVER_TIMEOUT });
             }
-            thread::sleep(GLANCE);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
     /// Returns true if the server replies to PING and has finished loading its dataset.
-    pub(crate) fn answers(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         let client = RespClient::connect_within(self.address(), Duration::from_secs(1));
         let reply = client.and_then(|mut client| client.call(&args(["PING"])));
         reply.is_ok_and(|reply| !reply.error().is_some_and(|error| error.starts_with("LOADING")))
@@ -142,8 +142,8 @@ impl Server {
 
     /// Returns the last lines of the server's stdout and stderr, or of its log if both are empty.
     #[must_use]
-    pub fn last_words(&self) -> Vec<String> {
-        let printed = last_lines(&self.file(PRINTED), LAST_LINES);
+    pub fn last_output(&self) -> Vec<String> {
+        let printed = last_lines(&self.file(OUTPUT_FILE), LAST_LINES);
         let logged = last_lines(&self.file(LOG), LAST_LINES);
         if printed.is_empty() { logged } else { printed }
     }
@@ -160,7 +160,7 @@ impl Server {
     /// Returns true if the server has never been launched.
     #[must_use]
     pub fn was_never_started(&self) -> bool {
-        !self.file(PRINTED).exists()
+        !self.file(OUTPUT_FILE).exists()
     }
 
     #[must_use]
@@ -201,14 +201,14 @@ impl Server {
     pub fn wait_until_ended(&mut self) -> Result<(), RealError> {
         let begin = Instant::now();
         while self.is_running() {
-            if self.has_crashed.load(Ordering::Relaxed) && begin.elapsed() > CRASH_REPORT {
+            if self.has_crashed.load(Ordering::Relaxed) && begin.elapsed() > CRASH_REPORT_TIMEOUT {
                 self.kill();
             }
-            if begin.elapsed() > PATIENCE {
+            if begin.elapsed() > SERVER_TIMEOUT {
                 let what = format!("the server on port {} to exit", self.port);
-                return Err(RealError::InVain { what, waited: PATIENCE });
+                return Err(RealError::InVain { what, waited: SERVER_TIMEOUT });
             }
-            thread::sleep(GLANCE);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }

@@ -72,7 +72,7 @@ impl TerminalProgram {
 
     /// Returns the terminal output so far, including echoed input.
     #[must_use]
-    pub fn shown(&self) -> String {
+    pub fn screen_text(&self) -> String {
         self.screen.text().replace("\r\n", "\n")
     }
 
@@ -113,7 +113,7 @@ impl TerminalProgram {
             piped.finish();
             piped.text()
         });
-        (self.shown(), piped.unwrap_or_default())
+        (self.screen_text(), piped.unwrap_or_default())
     }
 }
 

@@ -6,8 +6,8 @@ use std::io;
 use serde_json::{Value, json};
 
 use crate::verify::evidence::Topic;
-use crate::verify::significance::Likeness;
-use crate::verify::{Comparison, SaidDifference, TextRow, TimeRow};
+use crate::verify::significance::Significance;
+use crate::verify::{Comparison, LineDifference, TextRow, TimeRow};
 use sim_runner::sweep::Distribution;
 use sim_scenario::visible::Visible;
 use sim_store::time::Span;
@@ -33,11 +33,11 @@ impl Display for VerifyReport<'_> {
         if !self.title.is_empty() {
             writeln!(f, "{}", Visible(self.title))?;
         }
-        let several = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
+        let run_count = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
         let rules = self.rules;
         writeln!(
             f,
-            "{}: {several} of up to {} s, against {seeds} simulated runs of {rules}\n",
+            "{}: {run_count} of up to {} s, against {seeds} simulated runs of {rules}\n",
             self.server,
             took.as_secs().max(1)
         )?;
@@ -45,7 +45,7 @@ impl Display for VerifyReport<'_> {
             vec![[String::new(), "real".to_owned(), "simulated".to_owned(), String::new()]];
         rows.extend(
             times.iter().map(|row| {
-                [row.name.clone(), shown(&row.real), shown(&row.simulated), verdict(row)]
+                [row.name.clone(), format_times(&row.real), format_times(&row.simulated), verdict(row)]
             }),
         );
         let done = |done: usize, of: usize| format!("{done} of {of}");
@@ -56,8 +56,8 @@ impl Display for VerifyReport<'_> {
             let line = format!("{name:<width$}  {real:<22}  {simulated:<22}  {verdict}");
             writeln!(f, "{}", line.trim_end())?;
         }
-        for (name, is_one) in KINDS {
-            let rows: Vec<&TextRow> = texts.iter().filter(|row| is_one(&row.topic)).collect();
+        for (name, is_kind) in KINDS {
+            let rows: Vec<&TextRow> = texts.iter().filter(|row| is_kind(&row.topic)).collect();
             let differing = rows.iter().filter(|row| !row.differences.is_empty()).count();
             let verdict = match (rows.len(), differing) {
                 (0, _) => continue,
@@ -98,7 +98,7 @@ impl VerifyReport<'_> {
             Topic::Log(node) => format!("log of {node}"),
         };
         writeln!(f, "\n{}", Visible(&topic))?;
-        for SaidDifference { line, real, simulated } in row.differences.iter().take(LINES_MAX) {
+        for LineDifference { line, real, simulated } in row.differences.iter().take(LINES_MAX) {
             let Comparison { runs, seeds, .. } = self.comparison;
             let sign = if real * seeds > simulated * runs { "real     " } else { "simulated" };
             let share =
@@ -162,7 +162,7 @@ impl VerifyReport<'_> {
 }
 
 /// Formats the minimum, median and maximum in seconds.
-fn shown(times: &Distribution) -> String {
+fn format_times(times: &Distribution) -> String {
     let seconds = |span: Option<Span>| {
         let tenths = span.map(|span| (span.as_millis() + 5) / 10);
         tenths.map_or("-".to_owned(), |it| format!("{}.{:02}", it / 100, it % 100))
@@ -180,7 +180,7 @@ fn shown(times: &Distribution) -> String {
 fn verdict(row: &TimeRow) -> String {
     let (real, simulated) = (row.real.median(), row.simulated.median());
     match (row.likeness, real, simulated) {
-        (Likeness::Differs, Some(real), Some(simulated)) => {
+        (Significance::Differs, Some(real), Some(simulated)) => {
             let apart = real.0.abs_diff(simulated.0) / 100_000;
             let word = if real < simulated { "earlier" } else { "later" };
             let apart = format!("{}.{} s", apart / 10, apart % 10);
@@ -190,19 +190,19 @@ fn verdict(row: &TimeRow) -> String {
     }
 }
 
-fn word(likeness: Likeness) -> &'static str {
+fn word(likeness: Significance) -> &'static str {
     match likeness {
-        Likeness::Same => "same",
-        Likeness::Differs => "DIFFERS",
-        Likeness::TooFewRuns => "too few runs",
+        Significance::Same => "same",
+        Significance::Differs => "DIFFERS",
+        Significance::TooFewRuns => "too few runs",
     }
 }
 
-fn json_word(likeness: Likeness) -> &'static str {
+fn json_word(likeness: Significance) -> &'static str {
     match likeness {
-        Likeness::Same => "same",
-        Likeness::Differs => "differs",
-        Likeness::TooFewRuns => "too-few-runs",
+        Significance::Same => "same",
+        Significance::Differs => "differs",
+        Significance::TooFewRuns => "too-few-runs",
     }
 }
 
@@ -211,31 +211,31 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::verify::EndedRow;
+    use crate::verify::CompletionRow;
 
     #[test]
-    fn a_table_has_a_verdict_in_each_row() {
+    fn table_has_a_verdict_in_each_row() {
         let times = |times: [u64; 3]| times.into_iter().map(Span::millis).collect();
         let comparison = Comparison {
             runs: 3,
             took: Duration::from_secs(5),
             seeds: 200,
-            ended: EndedRow {
+            ended: CompletionRow {
                 real: 3,
                 simulated: 200,
                 real_failure: None,
                 simulated_failure: None,
-                likeness: Likeness::Same,
+                likeness: Significance::Same,
             },
             times: vec![TimeRow {
                 name: "promotion".to_owned(),
                 real: times([3_000, 3_100, 3_400]),
                 simulated: times([2_800, 3_800, 4_800]),
-                likeness: Likeness::Differs,
+                likeness: Significance::Differs,
             }],
             texts: vec![TextRow {
                 topic: Topic::Nodes("7000".to_owned()),
-                differences: vec![SaidDifference {
+                differences: vec![LineDifference {
                     line: "7001 master".to_owned(),
                     real: 3,
                     simulated: 0,

@@ -1,7 +1,7 @@
 //! Text helpers shared by the reports.
 
 /// Joins names as `a, b and c`. Lists of more than four are shortened to `a, b and 3 more`.
-pub(super) fn listed(names: &[String]) -> String {
+pub(super) fn join_names(names: &[String]) -> String {
     match names {
         [] => String::new(),
         [one] => one.clone(),
@@ -11,7 +11,7 @@ pub(super) fn listed(names: &[String]) -> String {
 }
 
 /// Converts the first character to uppercase.
-pub(super) fn capital(text: &str) -> String {
+pub(super) fn capitalize(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
 }

@@ -4,12 +4,12 @@ use std::net::{IpAddr, SocketAddr};
 
 use crate::real::ports::BUS_OFFSET;
 use sim_engine::network::NodeNo;
-use sim_scenario::roster::{HOME, Roster};
+use sim_scenario::roster::{DEFAULT_IP, Roster};
 use sim_scenario::step::{RedisCli, Renaming};
 use sim_store::resp::Reply;
 
 /// The port that redis-cli uses without `-p`.
-const USUAL_PORT: u16 = 6379;
+const DEFAULT_PORT: u16 = 6379;
 
 /// Maps each node's scenario address to its real address.
 #[derive(Debug, Clone)]
@@ -24,7 +24,7 @@ impl AddressBook {
         let mut real = Roster::default();
         for &port in ports {
             // This cannot fail, because the ports are distinct.
-            let _ = real.add(SocketAddr::new(HOME, port));
+            let _ = real.add(SocketAddr::new(DEFAULT_IP, port));
         }
         AddressBook { scenario: scenario.clone(), real }
     }
@@ -46,20 +46,20 @@ impl AddressBook {
     pub(super) fn redis_cli(&self, cli: &RedisCli) -> RedisCli {
         let mut cli = cli.clone();
         let names_port = cli.words.iter().any(|word| word == "-p") || cli.is_cluster_manager();
-        if !names_port && self.scenario.addresses().any(|node| node.port() == USUAL_PORT) {
-            cli.words.splice(0..0, ["-p".to_owned(), USUAL_PORT.to_string()]);
+        if !names_port && self.scenario.addresses().any(|node| node.port() == DEFAULT_PORT) {
+            cli.words.splice(0..0, ["-p".to_owned(), DEFAULT_PORT.to_string()]);
         }
-        let mut here = self.renaming(&Some).redis_cli(&cli).unwrap_or(cli);
-        let command = here.words.len() - here.command().len();
-        self.translate_rest(&mut here.words[command..]);
-        for typed in &mut here.typed {
+        let mut translated = self.renaming(&Some).redis_cli(&cli).unwrap_or(cli);
+        let command = translated.words.len() - translated.command().len();
+        self.translate_rest(&mut translated.words[command..]);
+        for typed in &mut translated.typed {
             let mut words: Vec<String> = typed.text.split(' ').map(str::to_owned).collect();
             let is_counted = words.len() > 1 && words[0].parse::<i32>().is_ok();
             let command = words.split_off(usize::from(is_counted));
             words.extend(self.command(&command));
             typed.text = words.join(" ");
         }
-        here
+        translated
     }
 
     /// Rewrites the addresses in a command that is sent directly, without redis-cli.
@@ -91,47 +91,47 @@ impl AddressBook {
             _ => return,
         };
         if let Some([host, port, ..]) = words.get_mut(host..) {
-            let name = if host == "localhost" { HOME.to_string() } else { host.clone() };
+            let name = if host == "localhost" { DEFAULT_IP.to_string() } else { host.clone() };
             if let Ok(node) = self.scenario.find(&format!("{name}:{port}")) {
-                (*host, *port) = (HOME.to_string(), self.port(node).to_string());
+                (*host, *port) = (DEFAULT_IP.to_string(), self.port(node).to_string());
             }
         }
     }
 
     /// Rewrites a nodes.conf from the scenario to use the real addresses.
     pub(super) fn nodes_conf(&self, text: &str) -> String {
-        let mut here = text.to_owned();
+        let mut translated = text.to_owned();
         for node in self.scenario.all() {
-            let (then, now) = (self.scenario.address(node), self.real.address(node));
+            let (original, real) = (self.scenario.address(node), self.real.address(node));
             let bus = |address: SocketAddr| address.port().saturating_add(BUS_OFFSET);
-            here = here.replace(&format!(" {then}@{}", bus(then)), &format!(" {now}@{}", bus(now)));
+            translated = translated.replace(&format!(" {original}@{}", bus(original)), &format!(" {real}@{}", bus(real)));
         }
-        here
+        translated
     }
 
     /// Replaces the real addresses in server or redis-cli output with the scenario's addresses.
     pub(super) fn text(&self, text: &str) -> String {
-        let mut said = String::with_capacity(text.len());
+        let mut output = String::with_capacity(text.len());
         let mut rest = text;
         while let Some(begin) = rest.find(|c: char| c.is_ascii_alphanumeric()) {
             let (before, word) = rest.split_at(begin);
-            said.push_str(before);
+            output.push_str(before);
             let end = word.find(|c: char| !c.is_ascii_alphanumeric()).unwrap_or(word.len());
-            let (word, behind) = word.split_at(end);
+            let (word, tail) = word.split_at(end);
             match word.parse().ok().and_then(|port| self.scenario_address(port)) {
                 Some((ip, port)) => {
-                    let home = format!("{HOME}:");
-                    if ip != HOME && said.ends_with(&home) {
-                        said.truncate(said.len() - home.len());
-                        said.push_str(&format!("{ip}:"));
+                    let home = format!("{DEFAULT_IP}:");
+                    if ip != DEFAULT_IP && output.ends_with(&home) {
+                        output.truncate(output.len() - home.len());
+                        output.push_str(&format!("{ip}:"));
                     }
-                    said.push_str(&port.to_string());
+                    output.push_str(&port.to_string());
                 }
-                None => said.push_str(word),
+                None => output.push_str(word),
             }
-            rest = behind;
+            rest = tail;
         }
-        said + rest
+        output + rest
     }
 
     /// Replaces the real addresses in a reply with the scenario's addresses.
@@ -154,7 +154,7 @@ impl AddressBook {
 
     /// Returns the scenario address for a real client port or bus port.
     pub(super) fn scenario_address(&self, port: u16) -> Option<(IpAddr, u16)> {
-        let node = |port| self.real.at(SocketAddr::new(HOME, port));
+        let node = |port| self.real.at(SocketAddr::new(DEFAULT_IP, port));
         let bus = || node(port.checked_sub(BUS_OFFSET)?).map(|node| (node, BUS_OFFSET));
         let (node, offset) = node(port).map(|node| (node, 0)).or_else(bus)?;
         let address = self.scenario.address(node);
@@ -165,25 +165,25 @@ impl AddressBook {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_scenario::step::Manner;
+    use sim_scenario::step::CliRunMode;
 
     #[test]
-    fn addresses_are_those_of_the_scenario_in_all_that_is_printed() {
+    fn addresses_are_translated_in_both_directions() {
         let mut scenario = Roster::default();
         for address in ["127.0.0.1:7000", "10.0.0.1:6379", "10.0.0.2:6379"] {
             scenario.add(address.parse().unwrap()).unwrap();
         }
         let book = AddressBook::new(&scenario, &[12_000, 12_001, 12_002]);
-        for (here, there) in [
+        for (real, there) in [
             ("MOVED 5 127.0.0.1:12000", "MOVED 5 127.0.0.1:7000"),
             ("a 127.0.0.1:12001@22001 slave", "a 10.0.0.1:6379@16379 slave"),
             ("127.0.0.1:12002> ", "10.0.0.2:6379> "),
             ("12000a 112000 12000.", "12000a 112000 7000."),
         ] {
-            assert_eq!(book.text(here), there);
+            assert_eq!(book.text(real), there);
         }
         let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
-        for (there, here) in [
+        for (input, expected) in [
             ("-h 10.0.0.2 -p 6379 get 6379", "-h 127.0.0.1 -p 12002 get 6379"),
             ("--cluster check 10.0.0.1:6379", "--cluster check 127.0.0.1:12001"),
             ("-p 7000 cluster meet 10.0.0.1 6379", "-p 12000 cluster meet 127.0.0.1 12001"),
@@ -194,8 +194,8 @@ mod tests {
                 "-p 12000 cluster meet 127.0.0.1 12001 22001",
             ),
         ] {
-            let cli = book.redis_cli(&RedisCli::new(words(there), Manner::Whole));
-            assert_eq!(cli.words, words(here));
+            let cli = book.redis_cli(&RedisCli::new(words(input), CliRunMode::Whole));
+            assert_eq!(cli.words, words(expected));
         }
     }
 }

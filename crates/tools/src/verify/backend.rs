@@ -5,26 +5,26 @@ use std::time::Instant;
 
 use crate::real::RealError;
 use crate::verify::cluster::{RealCluster, wall};
-use crate::verify::sightings::{Deed, Watch};
+use crate::verify::poller::{RecordedEvent, NodePoller};
 use crate::verify::sockets::Sockets;
 use crate::verify::terminal::RealTerminal;
 use crate::verify::view::RealView;
 use crate::verify::workload::{RealWorkload, can_be_counted};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Figure, Summary, Transport};
-use sim_engine::world::schedule::Turns;
+use sim_engine::world::schedule::FaultPattern;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_runner::runner::interpreter::{
     Backend, ClusterView, InquiryResult, ScriptEvent, ScriptState, WaitGoal,
 };
-use sim_runner::runner::record::{Channel, Ending, Job, Record, Sink, What};
+use sim_runner::runner::record::{Channel, Ending, Job, Record, Sink, RecordEvent};
 use sim_runner::runner::{Halt, RunResult};
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::files::DocumentFile;
-use sim_scenario::inquiry::Inquiry;
+use sim_scenario::files::NodeFile;
+use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
-use sim_scenario::source::Bytes;
-use sim_scenario::step::{Manner, RedisCli};
+use sim_scenario::source::ByteSpan;
+use sim_scenario::step::{CliRunMode, RedisCli};
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
@@ -38,12 +38,12 @@ const QUERY_TIMEOUT: Span = Span::secs(60);
 pub(super) struct RealRun<'a, 's> {
     plan: &'a Plan,
     pub(super) cluster: RealCluster<'a>,
-    pub(super) watch: Watch,
-    pub(super) begun: Instant,
+    pub(super) watch: NodePoller,
+    pub(super) started: Instant,
     sink: &'s mut dyn Sink,
     script: ScriptState,
     sockets: Sockets,
-    patterns: Vec<Turns>,
+    patterns: Vec<FaultPattern>,
     /// The nodes to start as soon as their processes have exited.
     launches: Vec<NodeNo>,
     terminals: Vec<(Job, RealTerminal)>,
@@ -57,8 +57,8 @@ impl<'a, 's> RealRun<'a, 's> {
         let (plan, begun) = (cluster.plan, Instant::now());
         RealRun {
             plan,
-            watch: Watch::begin(begun, plan.roster.all().map(|node| cluster.direct_port(node))),
-            begun,
+            watch: NodePoller::start(begun, plan.roster.all().map(|node| cluster.direct_port(node))),
+            started: begun,
             sink,
             script: ScriptState::new(plan, seed, None),
             sockets: Sockets::new(
@@ -80,9 +80,9 @@ impl<'a, 's> RealRun<'a, 's> {
     pub(super) fn run(&mut self) -> Result<(Ending, Option<Diagnostic>), RealError> {
         let runs = |node: &NodeNo| self.status(*node) == ProcessStatus::Running;
         let running: Vec<NodeNo> = self.plan.roster.all().filter(runs).collect();
-        self.watch.wait_for_first_looks(running.len());
+        self.watch.wait_for_first_polls(running.len());
         for node in running {
-            self.watch.add_at(Time::ZERO, Deed::Fault(Fault::Start(node)));
+            self.watch.add_at(Time::ZERO, RecordedEvent::Fault(Fault::Start(node)));
         }
         let result = self.interpreter().run_script().and_then(|()| self.interpreter().end_script());
         let result = self.check().and(result);
@@ -96,7 +96,7 @@ impl<'a, 's> RealRun<'a, 's> {
     }
 
     /// Cancels the run because of the step at `span`.
-    fn cancel(&mut self, error: impl Into<RealError>, span: Bytes) -> Halt {
+    fn cancel(&mut self, error: impl Into<RealError>, span: ByteSpan) -> Halt {
         self.error.get_or_insert(match error.into() {
             RealError::NotAllowed(refusal) => {
                 let step = self.plan.steps.iter().find(|step| step.span == span);
@@ -105,14 +105,14 @@ impl<'a, 's> RealRun<'a, 's> {
             }
             other => other,
         });
-        Halt::Unheard
+        Halt::Cancelled
     }
 
     /// Halts the run if an earlier operation recorded an error that it could not return.
     fn check(&mut self) -> RunResult {
         match self.sockets.refusal.take() {
             Some(refusal) => Err(self.cancel(refusal, self.script.span.clone())),
-            None if self.error.is_some() => Err(Halt::Unheard),
+            None if self.error.is_some() => Err(Halt::Cancelled),
             None => Ok(()),
         }
     }
@@ -125,9 +125,9 @@ impl<'a, 's> RealRun<'a, 's> {
             self.start_when_down(node);
         }
         let now = self.now();
-        let is_due = |turns: &&mut Turns| turns.due().is_some_and(|due| due <= now);
+        let is_due = |turns: &&mut FaultPattern| turns.due().is_some_and(|due| due <= now);
         while let Some((_, fault)) =
-            self.patterns.iter_mut().filter(is_due).min_by_key(|it| it.due()).and_then(Turns::next)
+            self.patterns.iter_mut().filter(is_due).min_by_key(|it| it.due()).and_then(FaultPattern::next)
         {
             // Network faults cannot fail.
             let _ = self.apply(&fault);
@@ -145,7 +145,7 @@ impl<'a, 's> RealRun<'a, 's> {
     }
 
     fn terminal(&self, job: Job, is_wanted: impl Fn(&RealTerminal) -> bool) -> Option<usize> {
-        self.terminals.iter().position(|(its, terminal)| *its == job && is_wanted(terminal))
+        self.terminals.iter().position(|(other, terminal)| *other == job && is_wanted(terminal))
     }
 
     fn start_terminal(&mut self, job: Job, cli: &RedisCli, typing: Span) -> RunResult {
@@ -163,8 +163,8 @@ impl<'a, 's> RealRun<'a, 's> {
         if !matches!(job, Job::Beside(_)) {
             self.script.output.clone_from(&text);
         }
-        self.emit(What::Output(job, Channel::Stdout, text))?;
-        self.emit(What::Exited(job, code))
+        self.emit(RecordEvent::Output(job, Channel::Stdout, text))?;
+        self.emit(RecordEvent::Exited(job, code))
     }
 
     fn workload(&mut self, name: &str) -> Option<&mut RealWorkload> {
@@ -172,7 +172,7 @@ impl<'a, 's> RealRun<'a, 's> {
     }
 
     /// Runs the event loop until `is_done` returns true.
-    fn pass_until(&mut self, is_done: impl Fn(&mut Self) -> bool) -> RunResult {
+    fn run_until(&mut self, is_done: impl Fn(&mut Self) -> bool) -> RunResult {
         while !is_done(self) {
             if !self.tick(self.script.horizon)? {
                 return Err(Halt::TimeUp);
@@ -195,7 +195,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         &mut self.script
     }
 
-    fn emit(&mut self, what: What) -> RunResult {
+    fn emit(&mut self, what: RecordEvent) -> RunResult {
         // The collector never cancels a run, so the result can be ignored.
         let _ = self.sink.record(&Record { at: self.sockets.now(), wall: wall(), what });
         self.check()
@@ -218,7 +218,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         // timer.
         self.check()?;
         let has_time = self.now() < end;
-        let next = self.patterns.iter().filter_map(Turns::due).fold(end, Time::min);
+        let next = self.patterns.iter().filter_map(FaultPattern::due).fold(end, Time::min);
         self.sockets.poll(next.min(self.script.next_timer()));
         self.poll()?;
         self.interpreter().run_due_timers()?;
@@ -250,7 +250,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         Box::new(RealView::new(&self.cluster))
     }
 
-    fn file(&self, node: NodeNo, file: DocumentFile) -> Option<String> {
+    fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
         self.cluster.file(node, file)
     }
 
@@ -272,7 +272,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         Ok(())
     }
 
-    fn follow(&mut self, turns: Turns, _: Vec<usize>) {
+    fn schedule_pattern(&mut self, turns: FaultPattern, _: Vec<usize>) {
         self.patterns.push(turns);
     }
 
@@ -287,10 +287,10 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         &mut self.sockets
     }
 
-    fn query(&mut self, inquiry: &Inquiry) -> RunResult<InquiryResult> {
+    fn query(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult> {
         let deadline = self.now() + QUERY_TIMEOUT;
         match self.interpreter().inquire(inquiry, deadline) {
-            Err(Halt::TimeUp) => Ok(Err(self.interpreter().silence(&inquiry.asked))),
+            Err(Halt::TimeUp) => Ok(Err(self.interpreter().describe_no_reply(&inquiry.asked))),
             other => other,
         }
     }
@@ -302,9 +302,9 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
 
     fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
         self.start_terminal(Job::Foreground, cli, self.plan.header.typing)?;
-        let can_leave = |it: &RealTerminal| cli.manner == Manner::Background && it.has_all_input();
+        let can_leave = |it: &RealTerminal| cli.manner == CliRunMode::Background && it.has_all_input();
         let is_over = |it: &RealTerminal| !it.is_running || can_leave(it);
-        self.pass_until(|run| run.terminal(Job::Foreground, is_over).is_some())?;
+        self.run_until(|run| run.terminal(Job::Foreground, is_over).is_some())?;
         if let Some(index) = self.terminal(Job::Foreground, can_leave) {
             self.terminals[index].0 = Job::Background;
         }
@@ -325,7 +325,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
 
     fn start_workload(&mut self, name: &str) {
         let RealCluster { addresses, allowlist, .. } = &self.cluster;
-        let sockets = Sockets::new(self.begun, addresses.clone(), allowlist.clone(), false);
+        let sockets = Sockets::new(self.started, addresses.clone(), allowlist.clone(), false);
         if let Some(workload) = self.workload(name) {
             workload.start(sockets);
         }
@@ -339,13 +339,13 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         if let Some(workload) = self.workload(name) {
             workload.stop();
         }
-        self.pass_until(|run| !run.workload_is_running(name))
+        self.run_until(|run| !run.workload_is_running(name))
     }
 
     fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>> {
         let now = self.now();
         let Some(audit) = self.workload(name).map(|it| it.audit(now)) else { return Ok(None) };
-        self.pass_until(|_| audit.is_finished())?;
+        self.run_until(|_| audit.is_finished())?;
         // If the audit thread panicked, it has already printed the message.
         Ok(audit.join().ok())
     }

@@ -14,10 +14,10 @@ use crate::real::group::ProcessGroup;
 use crate::real::network::ProxyNetwork;
 use crate::real::program::{Brand, ServerProgram};
 use crate::real::server::{LOG, Server};
-use crate::real::{GLANCE, RealError, ports};
+use crate::real::{POLL_INTERVAL, RealError, ports};
 use crate::verify::Verification;
 use crate::verify::addresses::AddressBook;
-use crate::verify::impossible::{is_slow, needs_proxies};
+use crate::verify::unsupported::{is_slow, needs_proxies};
 use crate::verify::view::NodeSnapshot;
 use sim_engine::network::graph::{Delay, Paths};
 use sim_engine::network::{NodeNo, Site};
@@ -25,7 +25,7 @@ use sim_engine::world::{ProcessStatus, Start, World};
 use sim_node::config::Mode;
 use sim_node::wire::flags::Flags;
 use sim_runner::runner::setup;
-use sim_scenario::files::DocumentFile;
+use sim_scenario::files::NodeFile;
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::RedisCli;
@@ -34,11 +34,11 @@ use sim_store::resp::{Reply, args};
 use sim_store::time::Wall;
 
 /// The timeout for a query to a node.
-const ANSWER: Duration = Duration::from_secs(1);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for the cluster to become healthy before the script starts.
-const PATIENCE: Duration = Duration::from_secs(60);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The minimum time that a settled cluster stays idle before the script starts.
-const CALM: Duration = Duration::from_secs(2);
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
 
 /// The real servers of one run, with their proxies and files.
 #[derive(Debug)]
@@ -83,9 +83,9 @@ impl<'a> RealCluster<'a> {
             plan.roster.all().map(|node| files.texts(plan, node)).collect();
         let servers = plan.roster.all().map(|node| {
             let (announced, real) = both[node.index()];
-            let mut settings = usual_settings(plan, node, program);
+            let mut settings = base_arguments(plan, node, program);
             if has_proxies {
-                settings.extend(announcing(announced));
+                settings.extend(announce_arguments(announced));
             }
             let nodes_conf = files.nodes_conf(plan, node, &addresses);
             let files = ServerFiles {
@@ -126,16 +126,16 @@ impl<'a> RealCluster<'a> {
         } else {
             // Wait until every running node has marked the absent nodes as FAIL.
             self.wait("the absent nodes to be marked as FAIL", |cluster| {
-                cluster.all_miss(&running, &absent)
+                cluster.all_marked_failed(&running, &absent)
             })?;
         }
         if formation.start == Start::Settled {
-            self.wait("the replicas to finish syncing", |cluster| cluster.is_copied(&running))?;
+            self.wait("the replicas to finish syncing", |cluster| cluster.is_synced(&running))?;
             // Masters ping their replicas every ten seconds. Start the script at a random point in
             // that cycle.
             let has_replicas = self.plan.masters.iter().any(|master| !master.replicas.is_empty());
-            let lot = Duration::from_nanos(u64::from(begun.elapsed().subsec_nanos()) * 10);
-            thread::sleep(CALM + if has_replicas { lot } else { Duration::ZERO });
+            let jitter = Duration::from_nanos(u64::from(begun.elapsed().subsec_nanos()) * 10);
+            thread::sleep(QUIET_PERIOD + if has_replicas { jitter } else { Duration::ZERO });
         }
         Ok(())
     }
@@ -150,12 +150,12 @@ impl<'a> RealCluster<'a> {
             if let Some(dead) = self.servers.iter_mut().find_map(|server| {
                 (server.pid().is_some() && !server.is_running()).then_some(server)
             }) {
-                return Err(RealError::Died { last: dead.last_words() });
+                return Err(RealError::Died { last: dead.last_output() });
             }
-            if begin.elapsed() > PATIENCE {
-                return Err(RealError::InVain { what: what.to_owned(), waited: PATIENCE });
+            if begin.elapsed() > SETTLE_TIMEOUT {
+                return Err(RealError::InVain { what: what.to_owned(), waited: SETTLE_TIMEOUT });
             }
-            thread::sleep(GLANCE * 4);
+            thread::sleep(POLL_INTERVAL * 4);
         }
         Ok(())
     }
@@ -169,7 +169,7 @@ impl<'a> RealCluster<'a> {
         })
     }
 
-    fn all_miss(&self, nodes: &[NodeNo], absent: &[NodeNo]) -> bool {
+    fn all_marked_failed(&self, nodes: &[NodeNo], absent: &[NodeNo]) -> bool {
         let is_absent = |port| absent.iter().any(|&node| self.addresses.port(node) == port);
         let is_known = |line: &NodeLine| !is_absent(line.port) || line.flags.any(Flags::FAIL);
         nodes
@@ -177,7 +177,7 @@ impl<'a> RealCluster<'a> {
             .all(|&node| self.snapshot(node).is_some_and(|it| it.lines.iter().all(is_known)))
     }
 
-    fn is_copied(&mut self, nodes: &[NodeNo]) -> bool {
+    fn is_synced(&mut self, nodes: &[NodeNo]) -> bool {
         nodes.iter().all(|&node| {
             let info =
                 self.connect(node).and_then(|mut it| it.call(&args(["INFO", "replication"])).ok());
@@ -195,7 +195,7 @@ impl<'a> RealCluster<'a> {
     pub(super) fn connect(&self, node: NodeNo) -> Option<CheckedClient> {
         let runs = self.status(node) == ProcessStatus::Running;
         let address = runs.then(|| self.servers[node.index()].address())?;
-        CheckedClient::connect(&self.allowlist, address, ANSWER).ok()
+        CheckedClient::connect(&self.allowlist, address, QUERY_TIMEOUT).ok()
     }
 
     /// Returns the cluster state of a running or paused node.
@@ -208,7 +208,7 @@ impl<'a> RealCluster<'a> {
 
     /// Returns the ID in a node's nodes.conf.
     pub(super) fn saved_id(&self, node: NodeNo) -> Option<NodeId> {
-        let text = fs::read_to_string(self.path(node, DocumentFile::Nodes)).ok()?;
+        let text = fs::read_to_string(self.path(node, NodeFile::Nodes)).ok()?;
         text.lines().find(|line| line.contains("myself"))?.split(' ').next()?.parse().ok()
     }
 
@@ -218,12 +218,12 @@ impl<'a> RealCluster<'a> {
     }
 
     pub(super) fn last_log_line(&self, node: NodeNo) -> String {
-        self.servers[node.index()].last_words().pop().unwrap_or_default()
+        self.servers[node.index()].last_output().pop().unwrap_or_default()
     }
 
     /// Returns the lines of a node's log, translated to the scenario's addresses.
     pub(super) fn log(&self, node: NodeNo) -> Vec<String> {
-        let text = self.file(node, DocumentFile::Log).unwrap_or_default();
+        let text = self.file(node, NodeFile::Log).unwrap_or_default();
         text.lines().map(str::to_owned).collect()
     }
 
@@ -234,14 +234,14 @@ impl<'a> RealCluster<'a> {
     }
 
     /// Reads one of a node's files, translated to the scenario's addresses.
-    pub(super) fn file(&self, node: NodeNo, file: DocumentFile) -> Option<String> {
+    pub(super) fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
         let text = String::from_utf8_lossy(&fs::read(self.path(node, file)).ok()?).into_owned();
         let InitialTexts { shown, written, has_id_only } = &self.texts[node.index()];
         match file {
             // Show the scenario's version of the file unless CONFIG REWRITE has changed it.
-            DocumentFile::Config if text == *written => Some(shown.clone()),
+            NodeFile::Config if text == *written => Some(shown.clone()),
             // Hide the stub nodes.conf that only exists to set the node's ID.
-            DocumentFile::Nodes
+            NodeFile::Nodes
                 if *has_id_only && self.servers[node.index()].was_never_started() =>
             {
                 None
@@ -250,11 +250,11 @@ impl<'a> RealCluster<'a> {
         }
     }
 
-    fn path(&self, node: NodeNo, file: DocumentFile) -> PathBuf {
+    fn path(&self, node: NodeNo, file: NodeFile) -> PathBuf {
         self.servers[node.index()].file(match file {
-            DocumentFile::Config => "redis.conf",
-            DocumentFile::Nodes => "nodes.conf",
-            DocumentFile::Log => LOG,
+            NodeFile::Config => "redis.conf",
+            NodeFile::Nodes => "nodes.conf",
+            NodeFile::Log => LOG,
         })
     }
 }
@@ -272,7 +272,7 @@ struct InitialTexts {
 
 /// Returns the command-line arguments that every server gets in addition to the scenario's
 /// configuration.
-fn usual_settings(plan: &Plan, node: NodeNo, program: &ServerProgram) -> Vec<String> {
+fn base_arguments(plan: &Plan, node: NodeNo, program: &ServerProgram) -> Vec<String> {
     let mode = plan.nodes[node.index()].config.mode;
     let enabled = if mode == Mode::Cluster { "yes" } else { "no" };
     let mut settings = vec!["--cluster-enabled", enabled, "--protected-mode", "no"];
@@ -285,7 +285,7 @@ fn usual_settings(plan: &Plan, node: NodeNo, program: &ServerProgram) -> Vec<Str
 }
 
 /// Returns the arguments that make a server announce its proxy's ports.
-fn announcing(port: u16) -> Vec<String> {
+fn announce_arguments(port: u16) -> Vec<String> {
     let bus = port + ports::BUS_OFFSET;
     [
         ("--cluster-announce-ip", "127.0.0.1".to_owned()),
@@ -313,7 +313,7 @@ impl InitialFiles {
     fn of(plan: &Plan, ports: &[u16]) -> InitialFiles {
         let mut setup = setup::of(plan, plan.header.seed);
         for (node, &port) in setup.nodes.iter_mut().zip(ports) {
-            node.ip = sim_scenario::roster::HOME;
+            node.ip = sim_scenario::roster::DEFAULT_IP;
             node.config.port = port;
             node.config.announce_ip = None;
         }
@@ -321,11 +321,11 @@ impl InitialFiles {
     }
 
     fn texts(&self, plan: &Plan, node: NodeNo) -> InitialTexts {
-        let its = &plan.nodes[node.index()];
+        let node_plan = &plan.nodes[node.index()];
         InitialTexts {
-            shown: its.config.lines.iter().map(|line| format!("{line}\n")).collect(),
+            shown: node_plan.config.lines.iter().map(|line| format!("{line}\n")).collect(),
             written: self.config(node),
-            has_id_only: its.nodes_conf.is_none() && self.0.nodes_conf(node).is_none(),
+            has_id_only: node_plan.nodes_conf.is_none() && self.0.nodes_conf(node).is_none(),
         }
     }
 
@@ -336,16 +336,16 @@ impl InitialFiles {
     }
 
     fn nodes_conf(&self, plan: &Plan, node: NodeNo, addresses: &AddressBook) -> Option<String> {
-        let its = &plan.nodes[node.index()];
-        if let Some(text) = &its.nodes_conf {
+        let node_plan = &plan.nodes[node.index()];
+        if let Some(text) = &node_plan.nodes_conf {
             return Some(addresses.nodes_conf(text));
         }
-        let only_me = |id| {
+        let stub = |id| {
             format!(
                 "{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n"
             )
         };
-        self.0.nodes_conf(node).or_else(|| its.id.map(only_me))
+        self.0.nodes_conf(node).or_else(|| node_plan.id.map(stub))
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::verify::evidence::{Evidence, Topic};
-use crate::verify::significance::{self, Likeness};
+use crate::verify::significance::{self, Significance};
 use sim_runner::runner::record::Ending;
 use sim_runner::sweep::{Distribution, Measure};
 use sim_store::time::Span;
@@ -18,14 +18,14 @@ pub struct Comparison {
     pub took: Duration,
     /// The number of simulated runs.
     pub seeds: usize,
-    pub ended: EndedRow,
+    pub ended: CompletionRow,
     pub times: Vec<TimeRow>,
     pub texts: Vec<TextRow>,
 }
 
 /// Compares how many real and simulated runs completed the script.
 #[derive(Debug, Clone)]
-pub struct EndedRow {
+pub struct CompletionRow {
     /// The number of real runs that completed every step.
     pub real: usize,
     /// The number of simulated runs that completed every step.
@@ -34,7 +34,7 @@ pub struct EndedRow {
     pub real_failure: Option<String>,
     /// The error message of the first simulated run that failed.
     pub simulated_failure: Option<String>,
-    pub likeness: Likeness,
+    pub likeness: Significance,
 }
 
 /// The real and simulated distributions of one timing.
@@ -44,7 +44,7 @@ pub struct TimeRow {
     pub name: String,
     pub real: Distribution,
     pub simulated: Distribution,
-    pub likeness: Likeness,
+    pub likeness: Significance,
 }
 
 /// The differences in one command's output, one node's final state or one log.
@@ -52,12 +52,12 @@ pub struct TimeRow {
 pub struct TextRow {
     pub topic: Topic,
     /// Empty if there is no significant difference.
-    pub differences: Vec<SaidDifference>,
+    pub differences: Vec<LineDifference>,
 }
 
 /// A line that occurs significantly more often in real runs than in simulated runs, or vice versa.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SaidDifference {
+pub struct LineDifference {
     /// The line, with IDs and counters masked.
     pub line: String,
     /// The number of real runs that contain the line.
@@ -76,9 +76,9 @@ impl Comparison {
     ) -> Comparison {
         let ended = ended(real, simulated);
         // Failed runs have incomplete output, so only use them if no run completed.
-        let is_whole = |run: &&Evidence| run.ending == Ending::Done;
+        let is_complete = |run: &&Evidence| run.ending == Ending::Done;
         let [real_whole, simulated_whole] = [real, simulated].map(|runs| {
-            let whole: Vec<&Evidence> = runs.iter().filter(is_whole).collect();
+            let whole: Vec<&Evidence> = runs.iter().filter(is_complete).collect();
             if whole.is_empty() { runs.iter().collect() } else { whole }
         });
         let all = || real_whole.iter().chain(&simulated_whole);
@@ -88,9 +88,9 @@ impl Comparison {
             differences: differences(topic, &real_whole, &simulated_whole),
         });
         let texts = texts.collect();
-        let times = measures.iter().enumerate().map(|(place, measure)| {
+        let times = measures.iter().enumerate().map(|(index, measure)| {
             let times = |runs: &[&Evidence]| -> Distribution {
-                runs.iter().filter_map(|run| run.times[place]).map(Span).collect()
+                runs.iter().filter_map(|run| run.times[index]).map(Span).collect()
             };
             let (real, simulated) = (times(&real_whole), times(&simulated_whole));
             let likeness = significance::times(&real, &simulated);
@@ -115,26 +115,26 @@ impl Comparison {
     /// Returns true if no significant difference was found.
     #[must_use]
     pub fn is_same(&self) -> bool {
-        self.ended.likeness != Likeness::Differs
-            && self.times.iter().all(|row| row.likeness != Likeness::Differs)
+        self.ended.likeness != Significance::Differs
+            && self.times.iter().all(|row| row.likeness != Significance::Differs)
             && self.texts.iter().all(|row| row.differences.is_empty())
     }
 }
 
-fn ended(real: &[Evidence], simulated: &[Evidence]) -> EndedRow {
+fn ended(real: &[Evidence], simulated: &[Evidence]) -> CompletionRow {
     let done = |runs: &[Evidence]| runs.iter().filter(|run| run.ending == Ending::Done).count();
     let failure = |runs: &[Evidence]| runs.iter().find_map(|run| run.failure.clone());
-    let (its, others) = (done(real), done(simulated));
-    EndedRow {
-        real: its,
-        simulated: others,
+    let (real_count, simulated_count) = (done(real), done(simulated));
+    CompletionRow {
+        real: real_count,
+        simulated: simulated_count,
         real_failure: failure(real),
         simulated_failure: failure(simulated),
-        likeness: significance::share(its, real.len(), others, simulated.len()),
+        likeness: significance::share(real_count, real.len(), simulated_count, simulated.len()),
     }
 }
 
-fn differences(topic: &Topic, real: &[&Evidence], simulated: &[&Evidence]) -> Vec<SaidDifference> {
+fn differences(topic: &Topic, real: &[&Evidence], simulated: &[&Evidence]) -> Vec<LineDifference> {
     let all = || real.iter().chain(simulated);
     let lines: BTreeSet<&String> = all().filter_map(|run| run.said.get(topic)).flatten().collect();
     let count = |runs: &[&Evidence], line: &String| {
@@ -143,10 +143,10 @@ fn differences(topic: &Topic, real: &[&Evidence], simulated: &[&Evidence]) -> Ve
             .count()
     };
     let compare = |line: &String| {
-        let (its, others) = (count(real, line), count(simulated, line));
-        let likeness = significance::share(its, real.len(), others, simulated.len());
-        let difference = SaidDifference { line: line.clone(), real: its, simulated: others };
-        (likeness == Likeness::Differs).then_some(difference)
+        let (real_count, simulated_count) = (count(real, line), count(simulated, line));
+        let likeness = significance::share(real_count, real.len(), simulated_count, simulated.len());
+        let difference = LineDifference { line: line.clone(), real: real_count, simulated: simulated_count };
+        (likeness == Significance::Differs).then_some(difference)
     };
     lines.into_iter().filter_map(compare).collect()
 }

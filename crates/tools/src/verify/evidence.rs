@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use sim_engine::workload::Summary;
 use sim_node::wire::flags::Flags;
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
-use sim_runner::runner::record::{Ending, Job, Record, Sink, What};
+use sim_runner::runner::record::{Ending, Job, Record, Sink, RecordEvent};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_store::id::NodeId;
@@ -86,16 +86,16 @@ pub(super) struct Collector {
 impl Sink for Collector {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match &record.what {
-            What::Command(line) => self.outputs.push((line.clone(), String::new())),
-            What::Output(Job::Foreground, _, text) => self.add(text),
-            What::Typed(text) => self.add(&format!("{text}\n")),
-            What::Exited(Job::Foreground, code @ 1..) => self.add(&format!("\n[exit {code}]\n")),
+            RecordEvent::Command(line) => self.outputs.push((line.clone(), String::new())),
+            RecordEvent::Output(Job::Foreground, _, text) => self.add(text),
+            RecordEvent::Typed(text) => self.add(&format!("{text}\n")),
+            RecordEvent::Exited(Job::Foreground, code @ 1..) => self.add(&format!("\n[exit {code}]\n")),
             // Skip raw lines, such as crash reports, which have no timestamp.
-            What::Log { line, .. } if line.role != Role::Nobody => {
+            RecordEvent::Log { line, .. } if line.role != Role::Nobody => {
                 let logged = (line.wall, line.text.clone());
                 self.logs.entry(line.node.index()).or_default().push(logged);
             }
-            What::Workload(outcome) => {
+            RecordEvent::Workload(outcome) => {
                 let Summary { name, .. } = &outcome.summary;
                 self.outages.push((name.clone(), outcome.summary.longest_outage().0));
             }
@@ -119,12 +119,12 @@ impl Collector {
     }
 
     /// Discards the log lines up to `at`, the start of the script.
-    pub(super) fn began(&mut self, at: Wall) {
+    pub(super) fn discard_logs_until(&mut self, at: Wall) {
         self.logs.values_mut().for_each(|lines| lines.retain(|(logged, _)| *logged > at));
     }
 
     /// Returns the masked lines of every topic.
-    pub(super) fn said(self, end: &FinalState) -> BTreeMap<Topic, BTreeSet<String>> {
+    pub(super) fn into_lines(self, end: &FinalState) -> BTreeMap<Topic, BTreeSet<String>> {
         let FinalState { ids, names, tables } = end;
         let mask = Mask { ids };
         let outputs = self.outputs.into_iter().enumerate().map(|(number, (line, text))| {
@@ -133,23 +133,23 @@ impl Collector {
                 text.lines().filter_map(|line| mask.output(line)).collect(),
             )
         });
-        let mut said: BTreeMap<Topic, BTreeSet<String>> = outputs.collect();
+        let mut topics: BTreeMap<Topic, BTreeSet<String>> = outputs.collect();
         for (name, lines) in tables {
-            said.insert(Topic::Nodes(name.clone()), lines.iter().map(|it| mask.node(it)).collect());
+            topics.insert(Topic::Nodes(name.clone()), lines.iter().map(|it| mask.node(it)).collect());
         }
         for (node, lines) in self.logs {
             let lines = lines.into_iter().map(|(_, line)| line);
-            let lines = lines.filter(|line| !is_of_the_machine(line)).map(|line| mask.log(&line));
-            said.insert(Topic::Log(names[node].clone()), lines.collect());
+            let lines = lines.filter(|line| !is_host_specific(line)).map(|line| mask.log(&line));
+            topics.insert(Topic::Log(names[node].clone()), lines.collect());
         }
-        said
+        topics
     }
 }
 
 /// Returns true for log messages that depend on the host, its files or the build, which are not
 /// compared.
-fn is_of_the_machine(line: &str) -> bool {
-    const BEGINNINGS: [&str; 30] = [
+fn is_host_specific(line: &str) -> bool {
+    const PREFIXES: [&str; 30] = [
         // Crash reports.
         "(0000",
         "Accessing address",
@@ -186,7 +186,7 @@ fn is_of_the_machine(line: &str) -> bool {
     ];
     line.is_empty()
         || line.contains(" crashed by signal: ")
-        || BEGINNINGS.iter().any(|begin| line.starts_with(begin))
+        || PREFIXES.iter().any(|begin| line.starts_with(begin))
 }
 
 /// Strips the header from a log line such as `6653:M 27 May 2021 04:44:38.997 * Ready`. Returns
@@ -223,26 +223,26 @@ impl Mask<'_> {
         }
         let line = self.with_names(line);
         let is_counter = line.starts_with("cluster_stats_") || line.ends_with("s)");
-        Some(numbers(&line, if is_counter { 0 } else { 1_000_000_000 }))
+        Some(mask_numbers(&line, if is_counter { 0 } else { 1_000_000_000 }))
     }
 
     /// Summarises a CLUSTER NODES line, for example `7000 master 0-5460`.
     fn node(&self, line: &NodeLine) -> String {
         let name = |id: NodeId| self.ids.get(&id.to_string()).map_or("<id>", String::as_str);
-        let mut said = format!("{} ", name(line.id));
+        let mut summary = format!("{} ", name(line.id));
         // Writing to a string cannot fail.
-        let _ = line.flags.without(Flags::MYSELF).write_to(&mut said);
+        let _ = line.flags.without(Flags::MYSELF).write_to(&mut summary);
         if let Some(master) = line.master {
-            said += &format!(" of {}", name(master));
+            summary += &format!(" of {}", name(master));
         }
         // Ignore the link state of a failed node, which flaps as its peers try to reconnect.
         if !line.is_connected && !line.flags.any(Flags::FAIL) {
-            said += " disconnected";
+            summary += " disconnected";
         }
         for (first, last) in line.slots.runs() {
-            said += &if first == last { format!(" {first}") } else { format!(" {first}-{last}") };
+            summary += &if first == last { format!(" {first}") } else { format!(" {first}-{last}") };
         }
-        said
+        summary
     }
 
     fn log(&self, line: &str) -> String {
@@ -250,7 +250,7 @@ impl Mask<'_> {
         if line.starts_with("Connection with replica ") {
             return "Connection with replica … lost.".to_owned();
         }
-        numbers(&self.with_names(line), 0)
+        mask_numbers(&self.with_names(line), 0)
     }
 
     /// Replaces node IDs with node names, including IDs that redis-cli has abbreviated to eight
@@ -263,10 +263,10 @@ impl Mask<'_> {
             masked.push_str(&rest[..begin]);
             let word = &rest[begin..];
             let end = word.find(|c| !is_digit(c)).unwrap_or(word.len());
-            let (word, behind) = word.split_at(end);
+            let (word, tail) = word.split_at(end);
             let known = match word.len() {
                 40 => self.ids.get(word),
-                8 if behind.starts_with("...") => {
+                8 if tail.starts_with("...") => {
                     self.ids.iter().find(|(id, _)| id.starts_with(word)).map(|(_, name)| name)
                 }
                 _ => None,
@@ -277,17 +277,17 @@ impl Mask<'_> {
                 None if word.len() == 40 => masked.push_str("<id>"),
                 None => masked.push_str(word),
             }
-            rest = behind;
+            rest = tail;
         }
         masked + rest
     }
 }
 
-/// Replaces every number of at least `least` with `N`, except in node names and addresses.
-fn numbers(line: &str, least: u64) -> String {
+/// Replaces every number of at least `min` with `N`, except in node names and addresses.
+fn mask_numbers(line: &str, min: u64) -> String {
     let masked = line.split(' ').map(|word| match is_address(word) {
         true => word.to_owned(),
-        false => numbers_of_word(word, least),
+        false => mask_numbers_in_word(word, min),
     });
     masked.collect::<Vec<_>>().join(" ")
 }
@@ -299,19 +299,19 @@ fn is_address(word: &str) -> bool {
     address.parse::<SocketAddr>().is_ok() || address.parse::<IpAddr>().is_ok()
 }
 
-fn numbers_of_word(word: &str, least: u64) -> String {
+fn mask_numbers_in_word(word: &str, min: u64) -> String {
     let mut masked = String::new();
     let mut rest = word;
-    if let Some((name, behind)) = word.rsplit_once('>') {
+    if let Some((name, tail)) = word.rsplit_once('>') {
         masked = format!("{name}>");
-        rest = behind;
+        rest = tail;
     }
     while let Some(begin) = rest.find(|c: char| c.is_ascii_digit()) {
         let end = rest[begin..].find(|c: char| !c.is_ascii_digit());
         let end = end.map_or(rest.len(), |end| begin + end);
         masked.push_str(&rest[..begin]);
         let number = &rest[begin..end];
-        let is_small = number.parse::<u64>().is_ok_and(|number| number < least);
+        let is_small = number.parse::<u64>().is_ok_and(|number| number < min);
         masked.push_str(if is_small { number } else { "N" });
         rest = &rest[end..];
     }
@@ -323,7 +323,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_differs_from_run_to_run_is_masked() {
+    fn ids_and_counters_are_masked() {
         let id = "9f876cbd724438705f7a5ee8bfda9c4d7999aaba";
         let ids = BTreeMap::from([(id.to_owned(), "7000".to_owned())]);
         let mask = Mask { ids: &ids };

@@ -10,11 +10,11 @@ mod backend;
 mod cluster;
 mod comparison;
 pub mod evidence;
-mod impossible;
-mod refusals;
-mod sightings;
+mod unsupported;
+mod preflight;
+mod poller;
 pub mod significance;
-mod signs;
+mod symptoms;
 mod sockets;
 mod terminal;
 mod view;
@@ -30,19 +30,19 @@ use rayon::ThreadPoolBuilder;
 use rayon::iter::Either;
 use rayon::prelude::*;
 
-pub use crate::verify::comparison::{Comparison, EndedRow, SaidDifference, TextRow, TimeRow};
-pub use crate::verify::impossible::impossible;
-pub use crate::verify::refusals::{foreign_addresses, refusal_at};
-pub use crate::verify::signs::Sightings;
+pub use crate::verify::comparison::{Comparison, CompletionRow, LineDifference, TextRow, TimeRow};
+pub use crate::verify::unsupported::impossible;
+pub use crate::verify::preflight::{foreign_addresses, refusal_at};
+pub use crate::verify::symptoms::RealReproduction;
 
 use crate::real::RealError;
 use crate::real::program::ServerProgram;
 use crate::verify::backend::RealRun;
 use crate::verify::cluster::RealCluster;
 use crate::verify::evidence::{Collector, Evidence, FinalState, log_text};
-use crate::verify::sightings::Deed;
+use crate::verify::poller::RecordedEvent;
 use crate::verify::significance::SEEDS_MIN;
-use crate::verify::signs::Signs;
+use crate::verify::symptoms::Symptoms;
 use crate::verify::view::RealView;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
@@ -96,12 +96,12 @@ impl Verification<'_> {
         done: &(dyn Fn() + Sync),
     ) -> Result<Comparison, RealError> {
         // The time at which a real server processes CLUSTER MEET cannot be observed.
-        let is_seen = |measure: &Measure| match measure.quantity {
-            Quantity::Time(course) => course.from != Event::Deed(sweep::event::Deed::Meet),
+        let is_observable = |measure: &Measure| match measure.quantity {
+            Quantity::Time(course) => course.from != Event::Deed(sweep::event::MeasuredAction::Meet),
             Quantity::Count(_) => false,
         };
         let measures: Vec<Measure> =
-            Measure::all_of(self.plan).into_iter().filter(is_seen).collect();
+            Measure::all_of(self.plan).into_iter().filter(is_observable).collect();
         let (real, took) = self.real_runs(&measures, done)?;
         let (_, simulated) = self.simulated_runs(first, &measures, None);
         Ok(Comparison::of(&measures, &real, &simulated, took))
@@ -109,17 +109,17 @@ impl Verification<'_> {
 
     /// Estimates how many real runs violate an invariant, by comparing them with simulated runs
     /// that do.
-    pub fn sightings(&self, of: Invariant) -> Result<Sightings, RealError> {
-        let (broken, held) = self.simulated_runs(Seed(1), &[], Some(of));
-        if broken.len() < SEEDS_MIN {
-            return Ok(Sightings::TooRare(broken.len()));
+    pub fn sightings(&self, of: Invariant) -> Result<RealReproduction, RealError> {
+        let (violating, passing) = self.simulated_runs(Seed(1), &[], Some(of));
+        if violating.len() < SEEDS_MIN {
+            return Ok(RealReproduction::TooRare(violating.len()));
         }
-        let Some(signs) = Signs::of(&broken, &held) else { return Ok(Sightings::NoSign) };
+        let Some(signs) = Symptoms::of(&violating, &passing) else { return Ok(RealReproduction::NoSign) };
         let (real, _) = self.real_runs(&[], &|| ())?;
-        let seen = real.iter().filter(|run| signs.are_in(run)).count();
-        Ok(match signs.are_special {
-            true => Sightings::Seen(seen, real.len()),
-            false => Sightings::EndedAlike(seen, real.len()),
+        let seen = real.iter().filter(|run| signs.matches(run)).count();
+        Ok(match signs.are_distinctive {
+            true => RealReproduction::Seen(seen, real.len()),
+            false => RealReproduction::EndedAlike(seen, real.len()),
         })
     }
 
@@ -132,8 +132,8 @@ impl Verification<'_> {
     ) -> (Vec<Evidence>, Vec<Evidence>) {
         let seeds = (0..self.seeds).into_par_iter().map(|offset| first.0 + offset);
         seeds.partition_map(|seed| {
-            let (evidence, breaks) = simulated(self.plan, measures, Seed(seed), invariant);
-            if breaks { Either::Left(evidence) } else { Either::Right(evidence) }
+            let (evidence, violates) = simulated(self.plan, measures, Seed(seed), invariant);
+            if violates { Either::Left(evidence) } else { Either::Right(evidence) }
         })
     }
 
@@ -163,10 +163,10 @@ impl Verification<'_> {
         let mut collector = Collector::default();
         let seed = Seed(plan.header.seed.0.wrapping_add(number as u64));
         let mut run = RealRun::new(cluster, seed, &mut collector);
-        let begun = cluster::wall();
+        let started = cluster::wall();
         let (ending, failure) = run.run()?;
-        let failure = failure.map(|mistake| told(plan, &mistake));
-        let took = run.begun.elapsed();
+        let failure = failure.map(|diagnostic| describe_failure(plan, &diagnostic));
+        let took = run.started.elapsed();
         let RealRun { cluster, watch, .. } = run;
         // Capture the final state first, because the servers are still running.
         let end = FinalState::of(plan, &RealView::new(&cluster));
@@ -176,8 +176,8 @@ impl Verification<'_> {
             lines.retain(|line| logged_at(line).is_none_or(|at| at <= ended));
             for line in &lines {
                 if let (Some(epoch), Some(at)) = (election(line), logged_at(line)) {
-                    let at = Time(at.0.saturating_sub(begun.0));
-                    watch.add_at(at, Deed::Election(node, epoch));
+                    let at = Time(at.0.saturating_sub(started.0));
+                    watch.add_at(at, RecordedEvent::Election(node, epoch));
                 }
             }
             let texts = lines.iter().filter_map(|line| log_text(line)).map(str::to_owned).collect();
@@ -185,11 +185,11 @@ impl Verification<'_> {
         }
         drop(cluster);
         let mut instruments = Instruments::new(measures);
-        watch.tell(&mut instruments);
+        watch.replay(&mut instruments);
         let times = instruments.read(measures, &WriteCounts::default(), &Stats::default());
         let outages = std::mem::take(&mut collector.outages);
-        let said = collector.said(&end);
-        Ok((Evidence { ending, failure, said, times, outages }, took))
+        let lines_by_topic = collector.into_lines(&end);
+        Ok((Evidence { ending, failure, said: lines_by_topic, times, outages }, took))
     }
 }
 
@@ -198,44 +198,44 @@ fn simulated(
     plan: &Plan,
     measures: &[Measure],
     seed: Seed,
-    breaks: Option<Invariant>,
+    invariant: Option<Invariant>,
 ) -> (Evidence, bool) {
     // Gossip timestamps have a resolution of one second, and a real run starts at an arbitrary
     // point within a second, so randomise the start time.
     let mut plan = plan.clone();
-    let lot = seed.stream(Purpose::Script, u64::MAX, 0).span(Span::ZERO, Span::secs(1));
-    plan.header.start = plan.header.start + lot;
+    let offset = seed.stream(Purpose::Script, u64::MAX, 0).span(Span::ZERO, Span::secs(1));
+    plan.header.start = plan.header.start + offset;
     let plan = &plan;
     let instruments = Rc::new(RefCell::new(Instruments::new(measures)));
     let options = Options {
         seed: Some(seed),
         live_logs: LiveLogs::All,
-        judged: breaks.is_some(),
+        judged: invariant.is_some(),
         ..Options::default()
     };
     let mut collector = Collector::default();
     let observer = Box::new(Rc::clone(&instruments));
     let finished = runner::run_watched(plan, &options, &mut collector, Some(observer));
-    let mut found = finished.report.iter().flat_map(|report| report.breaches());
-    let is_broken = found.any(|breach| Some(breach.invariant) == breaks);
+    let mut found = finished.report.iter().flat_map(|report| report.violations());
+    let is_violated = found.any(|violation| Some(violation.invariant) == invariant);
     let summary = &finished.summary;
-    collector.began(plan.header.start + Span(finished.began.0));
+    collector.discard_logs_until(plan.header.start + Span(finished.began.0));
     let times = instruments.borrow_mut().read(measures, &WriteCounts::default(), &summary.stats);
     let evidence = Evidence {
         outages: std::mem::take(&mut collector.outages),
         ending: summary.ending,
-        failure: summary.failure.as_ref().map(|mistake| told(plan, mistake)),
-        said: collector.said(&FinalState::of(plan, &WorldView(&finished.world))),
+        failure: summary.failure.as_ref().map(|mistake| describe_failure(plan, mistake)),
+        said: collector.into_lines(&FinalState::of(plan, &WorldView(&finished.world))),
         times,
     };
-    (evidence, is_broken)
+    (evidence, is_violated)
 }
 
 /// Formats a failure, prefixed with the step that caused it.
-fn told(plan: &Plan, mistake: &Diagnostic) -> String {
-    let step = plan.steps.iter().find(|step| step.span == mistake.span);
+fn describe_failure(plan: &Plan, diagnostic: &Diagnostic) -> String {
+    let step = plan.steps.iter().find(|step| step.span == diagnostic.span);
     let step = step.map_or(String::new(), |step| format!("`{}`: ", step.text));
-    format!("{step}{}: {}", mistake.message, mistake.label)
+    format!("{step}{}: {}", diagnostic.message, diagnostic.label)
 }
 
 /// Parses the timestamp of a log line.

@@ -5,7 +5,7 @@ use sim_store::time::Span;
 
 /// The result of a significance test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Likeness {
+pub enum Significance {
     /// No significant difference was found.
     Same,
     /// The difference is statistically significant.
@@ -20,23 +20,23 @@ pub const SEEDS_MIN: usize = 50;
 const RUNS_MIN: usize = 8;
 /// The significance level for a line's frequency. It is strict because each comparison tests many
 /// lines.
-const LINE_CHANCE: f64 = 0.000_1;
+const LINE_ALPHA: f64 = 0.000_1;
 /// The significance level for a line that appears in all simulated runs or in none.
-const CERTAIN_LINE_CHANCE: f64 = 0.01;
+const UNANIMOUS_LINE_ALPHA: f64 = 0.01;
 /// The Kolmogorov-Smirnov critical value for a significance level of 0.001.
-const TIME_LIMIT: f64 = 1.95;
+const KS_CRITICAL_VALUE: f64 = 1.95;
 /// Timing differences below this are attributed to scheduling and the polling interval.
 const JITTER: Span = Span::millis(40);
 
 /// Compares `real` occurrences in `runs` real runs with `simulated` occurrences in `all` simulated
 /// runs, using a binomial test.
 #[must_use]
-pub fn share(real: usize, runs: usize, simulated: usize, all: usize) -> Likeness {
+pub fn share(real: usize, runs: usize, simulated: usize, all: usize) -> Significance {
     let chance = (simulated as f64 + 0.5) / (all as f64 + 1.0);
     let tail = at_least(real, runs, chance).min(at_least(runs - real, runs, 1.0 - chance));
     let is_certain = simulated == 0 || simulated == all;
-    let limit = if is_certain { CERTAIN_LINE_CHANCE } else { LINE_CHANCE };
-    if tail < limit { Likeness::Differs } else { Likeness::Same }
+    let limit = if is_certain { UNANIMOUS_LINE_ALPHA } else { LINE_ALPHA };
+    if tail < limit { Significance::Differs } else { Significance::Same }
 }
 
 /// Returns the probability of at least `times` successes in `of` trials, each with probability
@@ -54,22 +54,22 @@ fn at_least(times: usize, of: usize, chance: f64) -> f64 {
 /// Compares real and simulated timings with a two-sample Kolmogorov-Smirnov test. Outliers count as
 /// a difference even in a small sample.
 #[must_use]
-pub fn times(real: &Distribution, simulated: &Distribution) -> Likeness {
+pub fn times(real: &Distribution, simulated: &Distribution) -> Significance {
     let (Some(least), Some(most)) = (simulated.min(), simulated.max()) else {
-        return if real.count() == 0 { Likeness::Same } else { Likeness::Differs };
+        return if real.count() == 0 { Significance::Same } else { Significance::Differs };
     };
     // Allow a margin, since the simulated sample may not include the extremes.
     let margin = Span((most.0 - least.0) / 4).max(JITTER.times(4));
     let is_outside = |value: &&Span| value.0 + margin.0 < least.0 || value.0 > most.0 + margin.0;
     let outside = real.values().iter().filter(is_outside).count();
     if outside * 10 > real.count() {
-        return Likeness::Differs;
+        return Significance::Differs;
     }
     if real.count() < RUNS_MIN {
-        return Likeness::TooFewRuns;
+        return Significance::TooFewRuns;
     }
     let count = (real.count() as f64, simulated.count() as f64);
-    let limit = TIME_LIMIT * (1.0 / count.0 + 1.0 / count.1).sqrt();
+    let limit = KS_CRITICAL_VALUE * (1.0 / count.0 + 1.0 / count.1).sqrt();
     // Shift the second distribution by the jitter, so that small offsets are ignored.
     let is_apart = |earlier: &Distribution, later: &Distribution| {
         earlier.values().iter().any(|&value| {
@@ -80,8 +80,8 @@ pub fn times(real: &Distribution, simulated: &Distribution) -> Likeness {
         })
     };
     match is_apart(real, simulated) || is_apart(simulated, real) {
-        true => Likeness::Differs,
-        false => Likeness::Same,
+        true => Significance::Differs,
+        false => Significance::Same,
     }
 }
 
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
     use sim_store::rng::{Purpose, Seed};
 
-    fn drawn(seed: u64, count: u64, low: u64, high: u64) -> Distribution {
+    fn uniform_sample(seed: u64, count: u64, low: u64, high: u64) -> Distribution {
         let draw = |number| {
             let mut stream = Seed(seed).stream(Purpose::Script, number, 0);
             stream.span(Span::millis(low), Span::millis(high))
@@ -99,26 +99,26 @@ mod tests {
     }
 
     #[test]
-    fn equal_distributions_are_the_same_and_shifted_ones_differ() {
-        let simulated = drawn(1, 500, 2_000, 4_000);
+    fn detects_shifted_distributions() {
+        let simulated = uniform_sample(1, 500, 2_000, 4_000);
         let called = |low, high, likeness| {
             (2..102)
-                .filter(|&seed| times(&drawn(seed, 20, low, high), &simulated) == likeness)
+                .filter(|&seed| times(&uniform_sample(seed, 20, low, high), &simulated) == likeness)
                 .count()
         };
-        assert!(called(2_000, 4_000, Likeness::Same) >= 98);
-        assert!(called(3_200, 5_000, Likeness::Differs) >= 98);
-        assert_eq!(times(&drawn(3, 2, 2_000, 4_000), &simulated), Likeness::TooFewRuns);
-        assert_eq!(times(&drawn(3, 1, 9_000, 9_001), &simulated), Likeness::Differs);
+        assert!(called(2_000, 4_000, Significance::Same) >= 98);
+        assert!(called(3_200, 5_000, Significance::Differs) >= 98);
+        assert_eq!(times(&uniform_sample(3, 2, 2_000, 4_000), &simulated), Significance::TooFewRuns);
+        assert_eq!(times(&uniform_sample(3, 1, 9_000, 9_001), &simulated), Significance::Differs);
     }
 
     #[test]
-    fn one_run_tells_only_what_is_so_in_all_others_or_in_none() {
-        assert_eq!(share(1, 1, 0, SEEDS_MIN), Likeness::Differs);
-        assert_eq!(share(1, 1, 0, 200), Likeness::Differs);
-        assert_eq!(share(0, 1, 200, 200), Likeness::Differs);
-        assert_eq!(share(1, 1, 3, 200), Likeness::Same);
-        assert_eq!(share(0, 20, 100, 200), Likeness::Differs);
-        assert_eq!(share(7, 20, 100, 200), Likeness::Same);
+    fn single_run_only_differs_from_unanimous_seeds() {
+        assert_eq!(share(1, 1, 0, SEEDS_MIN), Significance::Differs);
+        assert_eq!(share(1, 1, 0, 200), Significance::Differs);
+        assert_eq!(share(0, 1, 200, 200), Significance::Differs);
+        assert_eq!(share(1, 1, 3, 200), Significance::Same);
+        assert_eq!(share(0, 20, 100, 200), Significance::Differs);
+        assert_eq!(share(7, 20, 100, 200), Significance::Same);
     }
 }

@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::real::GLANCE;
+use crate::real::POLL_INTERVAL;
 use crate::real::allowlist::{Allowlist, NotAllowed};
 use crate::real::checked::{CheckedConnection, CheckedError};
 use crate::verify::addresses::AddressBook;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::workload::Transport;
-use sim_engine::world::{ClientEvent, ClientNo, News, WorkloadClient};
+use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, WorkloadClient};
 use sim_store::resp::{Args, args};
 use sim_store::time::{EventId, Time};
 
@@ -48,10 +48,10 @@ impl Sockets {
         Sockets { begun, addresses, allowlist, translates, sockets, opened: 0, refusal: None }
     }
 
-    /// Waits until a socket is ready or until `time`, for at most [`GLANCE`], then performs any
+    /// Waits until a socket is ready or until `time`, for at most [`POLL_INTERVAL`], then performs any
     /// pending I/O.
     pub(super) fn poll(&mut self, time: Time) {
-        let timeout = Duration::from_micros(time.0.saturating_sub(self.now().0)).min(GLANCE);
+        let timeout = Duration::from_micros(time.0.saturating_sub(self.now().0)).min(POLL_INTERVAL);
         let open = self.sockets.values().filter_map(|socket| socket.connection.as_ref());
         CheckedConnection::wait_for_any(open, timeout);
         self.sockets.retain(|_, socket| socket.connection.is_some() || !socket.events.is_empty());
@@ -69,11 +69,11 @@ impl Sockets {
     }
 
     /// Drains the events of all connections that belong to a workload.
-    pub(super) fn take_news(&mut self) -> Vec<(WorkloadClient, News)> {
+    pub(super) fn take_events(&mut self) -> Vec<(WorkloadClient, ClientNotification)> {
         let mut all = Vec::new();
         for (&client, socket) in &mut self.sockets {
             let Some(owner) = socket.owner else { continue };
-            let news = |event| (owner, News { client, event, during: EventId::OUTSIDE });
+            let news = |event| (owner, ClientNotification { client, event, during: EventId::OUTSIDE });
             all.extend(socket.events.drain(..).map(news));
         }
         all

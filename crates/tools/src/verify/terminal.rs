@@ -9,11 +9,11 @@ use crate::verify::addresses::AddressBook;
 use crate::verify::cluster::RealCluster;
 use sim_engine::admin::ExitCode;
 use sim_runner::runner::Halt;
-use sim_runner::runner::interpreter::put_through;
+use sim_runner::runner::interpreter::run_pipeline;
 use sim_runner::runner::record::Ending;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::shell::Ended;
-use sim_scenario::source::Bytes;
+use sim_scenario::shell::FilterOutput;
+use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{RedisCli, TypedLine};
 use sim_store::time::{Span, Time};
 
@@ -21,9 +21,9 @@ use sim_store::time::{Span, Time};
 pub(super) struct RealTerminal {
     cli: RedisCli,
     /// The location of the step in the scenario file.
-    pub(super) span: Bytes,
+    pub(super) span: ByteSpan,
     program: CheckedCli,
-    untyped: VecDeque<TypedLine>,
+    pending_input: VecDeque<TypedLine>,
     /// The simulated time it takes to type one line.
     typing: Span,
     typed_at: Option<Time>,
@@ -40,7 +40,7 @@ impl RealTerminal {
     pub(super) fn start(
         cluster: &RealCluster<'_>,
         cli: &RedisCli,
-        span: Bytes,
+        span: ByteSpan,
         typing: Span,
     ) -> Result<RealTerminal, RealError> {
         let mut cli = cluster.addresses.redis_cli(cli);
@@ -48,7 +48,7 @@ impl RealTerminal {
             span,
             program: cluster.start_client(&cli)?,
             awaits_end: cli.is_session() || cli.reads_argument(),
-            untyped: std::mem::take(&mut cli.typed).into(),
+            pending_input: std::mem::take(&mut cli.typed).into(),
             typing,
             typed_at: None,
             answered: 0,
@@ -59,13 +59,13 @@ impl RealTerminal {
     }
 
     pub(super) fn has_all_input(&self) -> bool {
-        self.untyped.is_empty()
+        self.pending_input.is_empty()
     }
 
     /// Answers a prompt, if there is one.
     pub(super) fn poll(&mut self, now: Time) -> Result<(), NotAllowed> {
         self.is_running = self.program.exit_code().is_none() && self.unanswered.is_none();
-        let shown = self.program.shown();
+        let shown = self.program.screen_text();
         // An argument is read without a prompt.
         let wants_input = self.cli.reads_argument() && self.awaits_end
             || shown.len() > self.answered && is_prompt(&shown, self.cli.is_session());
@@ -76,7 +76,7 @@ impl RealTerminal {
             return Ok(());
         }
         (self.answered, self.typed_at) = (shown.len(), None);
-        match self.untyped.pop_front() {
+        match self.pending_input.pop_front() {
             Some(line) => self.program.type_line(&line.text)?,
             None if std::mem::take(&mut self.awaits_end) => self.program.end_input(),
             None => self.unanswered = Some(shown.lines().last().unwrap_or_default().to_owned()),
@@ -96,13 +96,13 @@ impl RealTerminal {
         let code = self.program.exit_code().and_then(|code| u8::try_from(code).ok());
         let (shown, piped) = self.program.into_output();
         let shown = addresses.text(&shown);
-        if let Some(line) = self.untyped.pop_front() {
+        if let Some(line) = self.pending_input.pop_front() {
             let last = shown.lines().last().unwrap_or_default().to_owned();
             return impossible("redis-cli exited before it read this input", line.span, last);
         }
         let output = addresses.text(&piped).into_bytes();
-        let first = Ended { output, code: ExitCode(code.unwrap_or(255)) };
-        let ended = put_through(&self.cli.filters, first);
+        let first = FilterOutput { output, code: ExitCode(code.unwrap_or(255)) };
+        let ended = run_pipeline(&self.cli.filters, first);
         Ok((shown + &String::from_utf8_lossy(&ended.output), ended.code.0))
     }
 }

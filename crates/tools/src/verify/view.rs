@@ -126,7 +126,7 @@ impl ClusterView for RealView<'_> {
         ranges
     }
 
-    fn is_silent(&self, node: NodeNo) -> bool {
+    fn is_unresponsive(&self, node: NodeNo) -> bool {
         self.status(node) != ProcessStatus::Down
             && self.cluster.plan.nodes[node.index()].config.mode == Mode::Cluster
             && self.snapshot(node).is_none()

@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::real::allowlist::Allowlist;
 use crate::real::checked::CheckedClient;
 use crate::verify::cluster::RealCluster;
-use crate::verify::sightings::lock;
+use crate::verify::poller::lock;
 use crate::verify::sockets::Sockets;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -22,7 +22,7 @@ use sim_store::rng::Seed;
 use sim_store::time::Time;
 
 /// The timeout for reading a key during the audit.
-const PATIENCE: Duration = Duration::from_secs(2);
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A workload, and the thread that drives it.
 pub(super) struct RealWorkload {
@@ -38,10 +38,10 @@ impl RealWorkload {
     pub(super) fn all_of(cluster: &RealCluster<'_>, seed: Seed) -> Vec<RealWorkload> {
         let addresses: Vec<SocketAddr> = cluster.addresses.real.addresses().collect();
         let members: Vec<NodeNo> = cluster.plan.roster.members().collect();
-        let workloads = (0..).zip(&cluster.plan.workloads).map(|(number, its)| {
-            let workload = Workload::new(seed, number, its.settings.clone(), &addresses, &members);
+        let workloads = (0..).zip(&cluster.plan.workloads).map(|(number, planned)| {
+            let workload = Workload::new(seed, number, planned.settings.clone(), &addresses, &members);
             RealWorkload {
-                name: its.settings.name.clone(),
+                name: planned.settings.name.clone(),
                 ports: members.iter().map(|&node| cluster.addresses.port(node)).collect(),
                 workload: Arc::new(Mutex::new(workload)),
                 thread: None,
@@ -79,7 +79,7 @@ impl RealWorkload {
     pub(super) fn audit(&self, now: Time) -> JoinHandle<Summary> {
         let workload = lock(&self.workload);
         let ((mut summary, acks), command) = (workload.unaudited(now), workload.settings().command);
-        let mut reader = Reader { ports: self.ports.clone(), connections: BTreeMap::new() };
+        let mut reader = AuditReader { ports: self.ports.clone(), connections: BTreeMap::new() };
         thread::spawn(move || {
             let read = |key: &str| u32::try_from(reader.count(key, command)?.max(0)).ok();
             acks.audit(&mut summary, now, read);
@@ -90,8 +90,8 @@ impl RealWorkload {
 
 /// Advances the clients. Returns the time of their next action, or `None` once they have stopped.
 fn drive(workload: &mut Workload, sockets: &mut Sockets) -> Option<Time> {
-    for (client, news) in sockets.take_news() {
-        workload.hear(sockets, client, news);
+    for (client, news) in sockets.take_events() {
+        workload.deliver(sockets, client, news);
     }
     workload.advance(sockets);
     if !workload.is_running() && workload.is_idle() {
@@ -114,13 +114,13 @@ pub(super) fn can_be_counted(figure: Figure) -> bool {
 }
 
 /// Reads keys for the audit, following MOVED redirects.
-struct Reader {
+struct AuditReader {
     /// The ports of the nodes that have not failed a request so far.
     ports: Vec<u16>,
     connections: BTreeMap<u16, CheckedClient>,
 }
 
-impl Reader {
+impl AuditReader {
     /// Returns a key's counter value or list length, or `None` if no node can provide it.
     fn count(&mut self, key: &str, command: Write) -> Option<i64> {
         // Try every node, since one that was removed or reset cannot redirect to the owner.
@@ -136,7 +136,7 @@ impl Reader {
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
             if !self.connections.contains_key(&port) {
                 let allowlist = Allowlist::loopback(self.ports.iter().copied());
-                let Ok(client) = CheckedClient::connect(&allowlist, address, PATIENCE) else {
+                let Ok(client) = CheckedClient::connect(&allowlist, address, AUDIT_TIMEOUT) else {
                     self.ports.retain(|other| *other != port);
                     return None;
                 };
@@ -168,7 +168,7 @@ mod tests {
     use std::net::TcpListener;
 
     /// Starts a mock server that sends `reply` to its first client, and returns its port.
-    fn answers(reply: &'static str) -> u16 {
+    fn mock_server(reply: &'static str) -> u16 {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
         thread::spawn(move || {
@@ -181,9 +181,9 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_knows_no_other_one_does_not_hide_what_became_of_a_write() {
-        let ports = vec![answers("-CLUSTERDOWN Hash slot not served\r\n"), answers("$1\r\n3\r\n")];
-        let mut reader = Reader { ports, connections: BTreeMap::new() };
+    fn audit_skips_a_node_without_slot_coverage() {
+        let ports = vec![mock_server("-CLUSTERDOWN Hash slot not served\r\n"), mock_server("$1\r\n3\r\n")];
+        let mut reader = AuditReader { ports, connections: BTreeMap::new() };
         assert_eq!(reader.count("key", Write::Count), Some(3));
     }
 }

@@ -1,18 +1,18 @@
 //! Finds mitigations for a fault. A mitigation is only suggested if it succeeded in every simulated
 //! run.
 
-mod before;
-mod later;
-mod now;
+mod preventive;
+mod long_term;
+mod immediate;
 
-pub use crate::whatif::advice::later::rebalance;
+pub use crate::whatif::advice::long_term::rebalance;
 pub use crate::whatif::names::command_to;
 
 use std::cell::RefCell;
 use std::net::IpAddr;
 
-use crate::whatif::question::ExtraSteps;
-use crate::whatif::{Answer, Bench, FaultOutcome, Reason, Spread, Trial, WhatifQuestion};
+use crate::whatif::question::Mitigation;
+use crate::whatif::{Answer, TrialRunner, FaultOutcome, Reason, SortedSample, Trial, WhatifQuestion};
 use sim_engine::network::NodeNo;
 use sim_engine::world::FormedMaster;
 use sim_scenario::diagnostic::Rejected;
@@ -30,35 +30,35 @@ pub enum Advice {
     TakeOver {
         replicas: Vec<NodeNo>,
         /// The time from the takeover until all slots are available.
-        served_after: Spread<Span>,
-        lost: Spread<u64>,
+        served_after: SortedSample<Span>,
+        lost: SortedSample<u64>,
     },
     /// Run CLUSTER FAILOVER FORCE on replicas that have automatic failover disabled.
     Force {
         replicas: Vec<NodeNo>,
         /// The time from the command until all slots are available.
-        served_after: Spread<Span>,
-        lost: Spread<u64>,
+        served_after: SortedSample<Span>,
+        lost: SortedSample<u64>,
     },
     /// Do not restart the failed masters first, because they would come back with stale data.
     DoNotStart {
         /// The number of acknowledged writes lost if the masters are restarted first.
-        lost: Spread<u64>,
+        lost: SortedSample<u64>,
         /// Whether enabling AOF prevents the loss.
         is_fine_with_aof: bool,
     },
     /// Restart the failed nodes.
     Start {
         /// The time from the restart until all slots are available.
-        served_after: Spread<Span>,
-        lost: Spread<u64>,
+        served_after: SortedSample<Span>,
+        lost: SortedSample<u64>,
         /// Whether the restart loses no writes when AOF is enabled.
         is_fine_with_aof: bool,
     },
     /// Set `cluster-require-full-coverage no`, so that the unaffected slots stay available.
     ServeTheRest {
         /// The time from the change until the unaffected slots are available.
-        served_after: Spread<Span>,
+        served_after: SortedSample<Span>,
     },
     /// Restart the failed nodes soon, because these masters have no replica in the meantime.
     StartSoon(Vec<NodeNo>),
@@ -67,8 +67,8 @@ pub enum Advice {
     FailOverFirst {
         replicas: Vec<NodeNo>,
         /// The outage that remains with this mitigation.
-        outage: Spread<Span>,
-        lost: Spread<u64>,
+        outage: SortedSample<Span>,
+        lost: SortedSample<u64>,
     },
     /// Rebalance slots onto the empty masters so that they can vote. Holds the node to pass to
     /// `redis-cli --cluster rebalance`.
@@ -82,19 +82,19 @@ pub enum Advice {
     /// Set `appendonly yes`, so that a restarted master keeps its recent writes.
     AppendOnly {
         /// The number of acknowledged writes still lost with AOF enabled.
-        lost: Spread<u64>,
+        lost: SortedSample<u64>,
     },
     /// Set `min-replicas-to-write 1` and `min-replicas-max-lag 2`.
     MinReplicas {
         /// The number of acknowledged writes still lost with these settings.
-        lost: Spread<u64>,
+        lost: SortedSample<u64>,
     },
 }
 
 /// Simulates candidate mitigations for one fault.
 struct Advisor<'a> {
     question: &'a WhatifQuestion<'a>,
-    bench: &'a Bench<'a>,
+    bench: &'a TrialRunner<'a>,
     answer: &'a Answer,
     untested: RefCell<Vec<Rejected>>,
 }
@@ -102,7 +102,7 @@ struct Advisor<'a> {
 /// Returns the advice in reading order, and the errors of the mitigations that could not be tested.
 pub(super) fn of(
     question: &WhatifQuestion<'_>,
-    bench: &Bench<'_>,
+    bench: &TrialRunner<'_>,
     answer: &Answer,
 ) -> (Vec<Advice>, Vec<Rejected>) {
     let advisor = Advisor { question, bench, answer, untested: RefCell::default() };
@@ -124,7 +124,7 @@ pub(super) fn of(
                 advisor.start(),
                 advisor.serve_the_rest(),
                 first(),
-                advisor.heirs_elsewhere(masters),
+                advisor.relocate_replica(masters),
             ]
         }
         FaultOutcome::Stuck(Reason::Unclear) | FaultOutcome::Sometimes(_) => {
@@ -159,19 +159,19 @@ impl Advisor<'_> {
     }
 
     /// Returns the best running replica to promote, preferring one with automatic failover enabled.
-    fn heir_of(&self, master: &FormedMaster) -> Option<NodeNo> {
+    fn promotion_candidate(&self, master: &FormedMaster) -> Option<NodeNo> {
         let mut left = master.replicas.iter().copied().filter(|&replica| !self.is_down(replica));
         left.clone().find(|&replica| self.may_take_over(replica)).or_else(|| left.next())
     }
 
     /// Simulates the fault with a mitigation. Returns `None` if a run fails or the scenario is
     /// invalid; the latter is recorded in `untested`.
-    fn attempt(&self, change: &ExtraSteps) -> Option<Trial> {
+    fn attempt(&self, change: &Mitigation) -> Option<Trial> {
         self.attempt_on(self.question, change)
     }
 
-    fn attempt_on(&self, question: &WhatifQuestion<'_>, change: &ExtraSteps) -> Option<Trial> {
-        let plan = question.changed(change);
+    fn attempt_on(&self, question: &WhatifQuestion<'_>, change: &Mitigation) -> Option<Trial> {
+        let plan = question.plan_with(change);
         let plan = plan.map_err(|rejected| self.untested.borrow_mut().push(*rejected)).ok()?;
         let trial = self.bench.run(&plan, RUNS.min(self.question.runs));
         trial.failure().is_none().then_some(trial)
@@ -179,7 +179,7 @@ impl Advisor<'_> {
 
     /// Simulates the fault, then runs `after` once the cluster has had time to recover on its own.
     fn attempt_after(&self, after: Vec<Step>) -> Option<Trial> {
-        self.attempt(&ExtraSteps { after, ..ExtraSteps::default() })
+        self.attempt(&Mitigation { after, ..Mitigation::default() })
     }
 
     /// Returns a step that sends `CLUSTER FAILOVER [OPTION]` to a replica.

@@ -1,8 +1,8 @@
 //! Runs a what-if analysis and collects the verdict, measurements and advice.
 
 use crate::whatif::faults::{self, Extent};
-use crate::whatif::question::Times;
-use crate::whatif::{Advice, Bench, FaultOutcome, Trial, WhatifQuestion, advice};
+use crate::whatif::question::WaitTimes;
+use crate::whatif::{Advice, TrialRunner, FaultOutcome, Trial, WhatifQuestion, advice};
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
@@ -11,7 +11,7 @@ use sim_store::time::Span;
 
 /// The smallest difference between two outages that is not noise. Clients wait up to a second
 /// before retrying.
-const MUCH_LONGER: Span = Span::secs(1);
+const OUTAGE_TOLERANCE: Span = Span::secs(1);
 
 /// The result of a what-if analysis.
 #[derive(Debug)]
@@ -44,22 +44,22 @@ pub struct Answer {
 impl Answer {
     /// Returns true if the fault only targets nodes that are already down.
     #[must_use]
-    pub fn is_of_the_dead(&self) -> bool {
-        faults::hit_the_dead(&self.plan)
+    pub fn targets_only_down_nodes(&self) -> bool {
+        faults::targets_only_down_nodes(&self.plan)
     }
 
     /// Groups the affected masters by similar outage duration. Returns a single group if there
     /// would be more than three.
     #[must_use]
-    pub fn alike(&self) -> Vec<Vec<usize>> {
+    pub fn outage_groups(&self) -> Vec<Vec<usize>> {
         const GROUPS_MAX: usize = 3;
-        let missed = |shard: usize| self.trial.outage(&[shard]).median();
+        let median_outage = |shard: usize| self.trial.outage(&[shard]).median();
         let mut shards = self.hit.clone();
-        shards.sort_by_key(|&shard| missed(shard));
+        shards.sort_by_key(|&shard| median_outage(shard));
         let mut groups: Vec<Vec<usize>> = Vec::new();
         for shard in shards {
             match groups.last_mut() {
-                Some(group) if missed(shard) <= missed(group[0]) + MUCH_LONGER => group.push(shard),
+                Some(group) if median_outage(shard) <= median_outage(group[0]) + OUTAGE_TOLERANCE => group.push(shard),
                 _ => groups.push(vec![shard]),
             }
         }
@@ -72,14 +72,14 @@ impl WhatifQuestion<'_> {
     ///
     /// # Errors
     /// Fails if a fault or a setting is invalid.
-    pub fn answer(&self, bench: &Bench<'_>) -> Result<Answer, Box<Rejected>> {
-        let mut answer = self.answer_in_short(bench)?;
+    pub fn answer(&self, bench: &TrialRunner<'_>) -> Result<Answer, Box<Rejected>> {
+        let mut answer = self.answer_without_advice(bench)?;
         self.advise(bench, &mut answer);
         Ok(answer)
     }
 
     /// Simulates the possible mitigations and adds the effective ones to `answer`.
-    pub fn advise(&self, bench: &Bench<'_>, answer: &mut Answer) {
+    pub fn advise(&self, bench: &TrialRunner<'_>, answer: &mut Answer) {
         (answer.advice, answer.untested) = advice::of(self, bench, answer);
     }
 
@@ -87,12 +87,12 @@ impl WhatifQuestion<'_> {
     ///
     /// # Errors
     /// Fails if a fault or a setting is invalid.
-    pub fn answer_in_short(&self, bench: &Bench<'_>) -> Result<Answer, Box<Rejected>> {
+    pub fn answer_without_advice(&self, bench: &TrialRunner<'_>) -> Result<Answer, Box<Rejected>> {
         let plan = self.plan()?;
         let trial = bench.run_until_clear(&plan, self.runs);
         let (hit, others) = hit(&plan, &trial);
-        let lasts = Extent::of(&plan).over;
-        let away = faults::taken_away(&plan).into_iter().chain(plan.absent()).collect();
+        let lasts = Extent::of(&plan).last_end;
+        let away = faults::targeted_nodes(&plan).into_iter().chain(plan.absent()).collect();
         Ok(Answer {
             verdict: FaultOutcome::of(&plan, &trial),
             hit,
@@ -103,7 +103,7 @@ impl WhatifQuestion<'_> {
             away,
             lasts: (lasts > Span::ZERO).then_some(lasts),
             only_kills: faults::only_kills(&plan),
-            cut: faults::stays_cut(&plan).then(|| Times::of(&plan).cut),
+            cut: faults::stays_cut(&plan).then(|| WaitTimes::of(&plan).cut),
             plan,
             trial,
         })
@@ -116,12 +116,12 @@ impl WhatifQuestion<'_> {
 fn hit(plan: &Plan, trial: &Trial) -> (Vec<usize>, Vec<usize>) {
     let shards = || (0..plan.masters.len()).filter(|&shard| !plan.masters[shard].slots.is_empty());
     let is_gone = |shard: usize| {
-        let replaced = trial.fates(shard).filter(|fate| fate.heir.is_some()).count();
+        let replaced = trial.outcomes(shard).filter(|fate| fate.promoted.is_some()).count();
         trial.down().contains(&plan.masters[shard].node) || replaced >= majority(trial.runs())
     };
     // Use the 75th percentile to ignore outages that only occur in a few runs.
-    let missed = |shard: usize| trial.outage(&[shard]).percentile(75);
-    let shared = shards().filter(|&shard| !is_gone(shard)).map(missed).min().unwrap_or_default();
-    let least = if shared == Span::ZERO { Span::ZERO } else { shared + MUCH_LONGER };
-    shards().partition(|&shard| is_gone(shard) || missed(shard) > least)
+    let typical_outage = |shard: usize| trial.outage(&[shard]).percentile(75);
+    let shared = shards().filter(|&shard| !is_gone(shard)).map(typical_outage).min().unwrap_or_default();
+    let least = if shared == Span::ZERO { Span::ZERO } else { shared + OUTAGE_TOLERANCE };
+    shards().partition(|&shard| is_gone(shard) || typical_outage(shard) > least)
 }

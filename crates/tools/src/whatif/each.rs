@@ -1,7 +1,7 @@
 //! Expands `each host`, `each zone` and `each master` into one case per target.
 
-use crate::whatif::question::ExtraSteps;
-use crate::whatif::{Bench, WhatifQuestion};
+use crate::whatif::question::Mitigation;
+use crate::whatif::{TrialRunner, WhatifQuestion};
 use sim_scenario::listing::ListedNode;
 use sim_scenario::step::{ProcessAction, Step};
 use sim_store::time::Span;
@@ -40,24 +40,24 @@ impl WhatifQuestion<'_> {
     /// Returns the kind of target if any fault uses `each`.
     #[must_use]
     pub fn each(&self) -> Option<Each> {
-        let says = |word: &str| {
+        let mentions = |word: &str| {
             let phrase = format!("each {word}");
             self.faults.iter().any(|fault| fault.contains(&phrase))
         };
-        Each::ALL.iter().find(|(word, _)| says(word)).map(|(_, each)| *each)
+        Each::ALL.iter().find(|(word, _)| mentions(word)).map(|(_, each)| *each)
     }
 
     /// Measures the cost of a short node timeout by pausing a master for four seconds. Returns the
     /// number of runs with a failover and the total number of runs.
     #[must_use]
-    pub fn hasty(&self, bench: &Bench<'_>) -> Option<(usize, usize)> {
+    pub fn stall_failovers(&self, bench: &TrialRunner<'_>) -> Option<(usize, usize)> {
         const RUNS: u32 = 40;
-        let able = |node: &&ListedNode| node.is_up && node.slots().is_some();
-        let master = self.cluster.nodes.iter().find(able)?;
+        let is_live_master = |node: &&ListedNode| node.is_up && node.slots().is_some();
+        let master = self.cluster.nodes.iter().find(is_live_master)?;
         let master = self.settings(&self.files).ok()?.roster.at(master.address)?;
         let pause = Step::Process(ProcessAction::Pause, vec![master]).lasting(Span::secs(4));
-        let change = ExtraSteps { first: vec![pause], ..ExtraSteps::default() };
-        let plan = WhatifQuestion { faults: Vec::new(), ..self.clone() }.changed(&change).ok()?;
+        let change = Mitigation { first: vec![pause], ..Mitigation::default() };
+        let plan = WhatifQuestion { faults: Vec::new(), ..self.clone() }.plan_with(&change).ok()?;
         let trial = bench.run(&plan, self.runs.min(RUNS));
         Some((trial.replaced(), trial.runs()))
     }
@@ -73,7 +73,7 @@ impl WhatifQuestion<'_> {
         match each {
             Each::Master => {
                 let masters = self.cluster.nodes.iter().filter(|node| node.slots().is_some());
-                let up = masters.filter(|node| node.is_up).map(|node| node.called());
+                let up = masters.filter(|node| node.is_up).map(|node| node.display_name());
                 up.map(|name| case(name.clone(), name)).collect()
             }
             Each::Host => {

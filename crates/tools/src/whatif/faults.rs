@@ -13,9 +13,9 @@ pub(super) const FAULT: &str = "the fault";
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Extent {
     /// The time at which the last fault starts.
-    pub(super) begun: Span,
+    pub(super) last_start: Span,
     /// The time at which the last fault ends.
-    pub(super) over: Span,
+    pub(super) last_end: Span,
 }
 
 impl Extent {
@@ -23,8 +23,8 @@ impl Extent {
         let mut extent = Extent::default();
         for step in steps(plan) {
             let begins = step.after.unwrap_or(Span::ZERO);
-            extent.begun = extent.begun.max(begins);
-            extent.over = extent.over.max(begins + step.lasts.unwrap_or(Span::ZERO) + length(step));
+            extent.last_start = extent.last_start.max(begins);
+            extent.last_end = extent.last_end.max(begins + step.lasts.unwrap_or(Span::ZERO) + length(step));
         }
         extent
     }
@@ -71,7 +71,7 @@ pub(super) fn only_kills(plan: &Plan) -> bool {
 }
 
 /// Returns the nodes that the faults stop or pause, whether temporarily or permanently.
-pub(super) fn taken_away(plan: &Plan) -> Vec<NodeNo> {
+pub(super) fn targeted_nodes(plan: &Plan) -> Vec<NodeNo> {
     let nodes = steps(plan).filter_map(|step| match &step.step {
         Step::Process(ProcessAction::Start | ProcessAction::Resume, _) => None,
         Step::Process(_, nodes) => Some(nodes.iter().copied()),
@@ -81,7 +81,7 @@ pub(super) fn taken_away(plan: &Plan) -> Vec<NodeNo> {
 }
 
 /// Returns true if every node that the faults target is already down.
-pub(super) fn hit_the_dead(plan: &Plan) -> bool {
+pub(super) fn targets_only_down_nodes(plan: &Plan) -> bool {
     steps(plan).all(|step| matches!(&step.step, Step::Process(_, nodes) if nodes.is_empty()))
 }
 
@@ -105,14 +105,14 @@ pub fn as_typed(words: &[String]) -> Vec<String> {
         step::verbs().any(|verb| verb == first)
     };
     let is_one_word = |word: &String| word.split_whitespace().count() == 1;
-    let behind = match words {
+    let tail = match words {
         [first, ..] if !is_one_word(first) => return words.to_vec(),
         // Skip the `after 10s` prefix and the verb that follows it.
         [time, _, _, behind @ ..] if time == "after" || time == "at" => behind,
         [_, behind @ ..] => behind,
         [] => return Vec::new(),
     };
-    match behind.iter().any(begins_a_step) {
+    match tail.iter().any(begins_a_step) {
         true => words.to_vec(),
         false => vec![words.join(" ")],
     }
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_needs_no_quotes() {
+    fn unquoted_words_form_one_fault() {
         assert_eq!(typed(&["kill", "host", "10.0.0.5"]), ["kill host 10.0.0.5"]);
         assert_eq!(typed(&["after", "10s", "kill", "all"]), ["after 10s kill all"]);
         assert_eq!(typed(&["pause", "10.0.0.5:1", "for", "5s"]), ["pause 10.0.0.5:1 for 5s"]);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn several_faults_stay_several() {
+    fn quoted_faults_stay_separate() {
         let two = ["kill host 10.0.0.5", "after 5s start 10.0.0.5:1"];
         assert_eq!(typed(&two), two);
         assert_eq!(typed(&["heal", "kill all"]), ["heal", "kill all"]);

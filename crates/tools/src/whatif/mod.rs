@@ -10,10 +10,10 @@
 
 pub mod advice;
 pub mod answer;
-mod course;
+mod observation;
 mod each;
 mod faults;
-mod mistakes;
+mod hints;
 pub mod names;
 mod question;
 mod trial;
@@ -24,5 +24,5 @@ pub use crate::whatif::answer::Answer;
 pub use crate::whatif::each::{Case, Each};
 pub use crate::whatif::faults::as_typed;
 pub use crate::whatif::question::WhatifQuestion;
-pub use crate::whatif::trial::{Bench, Spread, Trial};
-pub use crate::whatif::verdict::{FaultOutcome, Reason, without_heir};
+pub use crate::whatif::trial::{TrialRunner, SortedSample, Trial};
+pub use crate::whatif::verdict::{FaultOutcome, Reason, without_eligible_replica};

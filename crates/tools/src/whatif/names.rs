@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use sim_engine::network::NodeNo;
-use sim_scenario::listing::is_made_up;
+use sim_scenario::listing::is_synthetic;
 use sim_scenario::plan::Plan;
 use sim_scenario::roster::GroupKind;
 
@@ -12,13 +12,13 @@ use sim_scenario::roster::GroupKind;
 #[must_use]
 pub fn host(plan: &Plan, ip: IpAddr) -> String {
     let address = ip.to_string();
-    let on_it = plan.roster.group(GroupKind::Host, &address);
+    let nodes = plan.roster.group(GroupKind::Host, &address);
     let mut names = plan.roster.group_names(GroupKind::Host);
-    let is_its = |name: &&str| {
+    let is_alias = |name: &&str| {
         *name != address
-            && plan.roster.group(GroupKind::Host, name).iter().any(|it| on_it.contains(it))
+            && plan.roster.group(GroupKind::Host, name).iter().any(|it| nodes.contains(it))
     };
-    let name = if is_made_up(ip) { names.find(is_its).map(str::to_owned) } else { None };
+    let name = if is_synthetic(ip) { names.find(is_alias).map(str::to_owned) } else { None };
     name.unwrap_or(address)
 }
 
@@ -26,7 +26,7 @@ pub fn host(plan: &Plan, ip: IpAddr) -> String {
 #[must_use]
 pub fn node(plan: &Plan, node: NodeNo) -> String {
     let address = plan.roster.address(node);
-    match is_made_up(address.ip()) {
+    match is_synthetic(address.ip()) {
         true => format!("{}:{}", host(plan, address.ip()), address.port()),
         false => address.to_string(),
     }

@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 
 use crate::whatif::faults::{Extent, FAULT, stays_cut};
-use crate::whatif::mistakes;
+use crate::whatif::hints;
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::listing::{ListedCluster, ListedNode};
-use sim_scenario::plan::{Added, Plan, ScriptBuilder};
+use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
 use sim_scenario::step::{ProcessAction, Step, TimedStep};
 use sim_scenario::units::SpanRange;
 use sim_scenario::{FileSource, Files};
@@ -16,7 +16,7 @@ use sim_store::time::Span;
 const SETTINGS: &str = "the settings";
 /// The warm-up time before the fault. It is randomised so that the fault hits at any point in the
 /// nodes' cron cycles.
-const BEFORE: SpanRange = SpanRange { low: Span::secs(5), high: Span::secs(7) };
+const WARM_UP: SpanRange = SpanRange { low: Span::secs(5), high: Span::secs(7) };
 /// The virtual time limit, which is generous because a fault may last for days.
 const LIMIT: &str = "720h";
 /// The number of clients that share the write rate.
@@ -24,7 +24,7 @@ const CLIENTS: u32 = 10;
 
 /// Notes in the script that mark the times of the fault and of the mitigation.
 pub(super) const FAULT_MARK: &str = "the fault";
-pub(super) const CURE_MARK: &str = "the cure";
+pub(super) const MITIGATION_MARK: &str = "the cure";
 
 /// The input to a what-if analysis.
 #[derive(Clone)]
@@ -48,7 +48,7 @@ pub struct WhatifQuestion<'a> {
 
 /// The steps and settings that a mitigation adds to the scenario.
 #[derive(Debug, Clone, Default)]
-pub(super) struct ExtraSteps {
+pub(super) struct Mitigation {
     /// Steps to run in advance. Outages during these steps are not counted.
     pub(super) before: Vec<Step>,
     /// Steps to run just before the fault. Outages during these steps are counted.
@@ -66,7 +66,7 @@ impl WhatifQuestion<'_> {
     /// # Errors
     /// Fails if a fault or a setting is invalid.
     pub fn plan(&self) -> Result<Plan, Box<Rejected>> {
-        self.changed(&ExtraSteps::default())
+        self.plan_with(&Mitigation::default())
     }
 
     /// Returns the scenario without the faults, reading its files from `files`.
@@ -83,29 +83,29 @@ impl WhatifQuestion<'_> {
     }
 
     /// Returns the scenario with a mitigation.
-    pub(super) fn changed(&self, change: &ExtraSteps) -> Result<Plan, Box<Rejected>> {
-        let mut script = ScriptBuilder::new(self.load(&change.set, &self.files)?);
-        script.push(Step::Wait(BEFORE));
-        change.before.iter().for_each(|step| script.push(step.clone()));
+    pub(super) fn plan_with(&self, mitigation: &Mitigation) -> Result<Plan, Box<Rejected>> {
+        let mut script = ScriptBuilder::new(self.load(&mitigation.set, &self.files)?);
+        script.push(Step::Wait(WARM_UP));
+        mitigation.before.iter().for_each(|step| script.push(step.clone()));
         script.push(Step::Note(FAULT_MARK.to_owned()));
-        change.first.iter().for_each(|step| script.push(step.clone()));
+        mitigation.first.iter().for_each(|step| script.push(step.clone()));
         // The meaning of `host 10.0.0.5` depends on the cluster, which a mitigation may have changed.
-        let faults = self.faults.iter().map(|text| Added { place: FAULT, text });
+        let faults = self.faults.iter().map(|text| ExtraStep { place: FAULT, text });
         script.parse(&faults.collect::<Vec<_>>());
-        let (times, extent) = (Times::of(&script.plan), Extent::of(&script.plan));
+        let (times, extent) = (WaitTimes::of(&script.plan), Extent::of(&script.plan));
         if stays_cut(&script.plan) {
-            script.push(Step::wait(whole(extent.begun + times.cut)));
+            script.push(Step::wait(ceil_secs(extent.last_start + times.cut)));
             script.push(Fault::Heal);
         }
-        if !change.after.is_empty() {
-            script.push(Step::wait(whole(extent.begun + times.stuck)));
-            script.push(Step::Note(CURE_MARK.to_owned()));
-            change.after.iter().for_each(|step| script.push(step.clone()));
+        if !mitigation.after.is_empty() {
+            script.push(Step::wait(ceil_secs(extent.last_start + times.stuck)));
+            script.push(Step::Note(MITIGATION_MARK.to_owned()));
+            mitigation.after.iter().for_each(|step| script.push(step.clone()));
         }
         // Wait for temporary faults to end before evaluating the outcome.
-        script.push(Step::wait(whole(extent.over + times.horizon)));
+        script.push(Step::wait(ceil_secs(extent.last_end + times.horizon)));
         script.clone().finish().or_else(|rejected| {
-            without_the_dead(script).ok_or_else(|| mistakes::explained(self, rejected))
+            without_down_nodes(script).ok_or_else(|| hints::add_hints(self, rejected))
         })
     }
 
@@ -148,7 +148,7 @@ impl WhatifQuestion<'_> {
 
 /// Removes nodes that are already down from the faults, since a fault may target a whole host.
 /// Returns `None` if nothing was removed or the script has other errors.
-fn without_the_dead(mut script: ScriptBuilder) -> Option<Plan> {
+fn without_down_nodes(mut script: ScriptBuilder) -> Option<Plan> {
     script.plan.strict = false;
     let mut plan = script.finish().ok()?;
     let absent = plan.absent();
@@ -168,7 +168,7 @@ fn without_the_dead(mut script: ScriptBuilder) -> Option<Plan> {
 
 /// The waiting times of a what-if scenario, derived from the node timeout.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Times {
+pub(super) struct WaitTimes {
     /// The default duration of a partition, which is long enough for a failover.
     pub(super) cut: Span,
     /// The time to wait for an automatic failover before applying a mitigation.
@@ -177,20 +177,20 @@ pub(super) struct Times {
     horizon: Span,
 }
 
-impl Times {
-    pub(super) fn of(plan: &Plan) -> Times {
+impl WaitTimes {
+    pub(super) fn of(plan: &Plan) -> WaitTimes {
         let timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.0);
         let timeout = Span::millis(timeouts.max().unwrap_or_default().unsigned_abs());
-        Times {
-            cut: whole(timeout.times(2) + Span::secs(2)),
-            stuck: whole(timeout.times(2) + Span::secs(10)),
-            horizon: whole(timeout.times(6) + Span::secs(20)),
+        WaitTimes {
+            cut: ceil_secs(timeout.times(2) + Span::secs(2)),
+            stuck: ceil_secs(timeout.times(2) + Span::secs(10)),
+            horizon: ceil_secs(timeout.times(6) + Span::secs(20)),
         }
     }
 }
 
 /// Rounds up to a whole number of seconds.
-fn whole(span: Span) -> Span {
+fn ceil_secs(span: Span) -> Span {
     Span::secs(span.as_micros().div_ceil(1_000_000))
 }
 
@@ -220,13 +220,13 @@ mod tests {
         let replica = masters[0].replicas[0];
         let failover = RedisCli::to(roster.address(replica), argv!["cluster", "failover"]);
         let promoted = Step::wait_for_info(replica, "role", "master", Span::secs(60));
-        let change = ExtraSteps {
+        let change = Mitigation {
             first: vec![failover.into(), promoted.into()],
             after: vec![Step::Process(ProcessAction::Restart, vec![NodeNo(0), NodeNo(1)])],
-            ..ExtraSteps::default()
+            ..Mitigation::default()
         };
         let faults = vec![format!("partition {} | rest", roster.name(replica))];
-        let typed = WhatifQuestion { faults, ..question.clone() }.changed(&change).unwrap();
+        let typed = WhatifQuestion { faults, ..question.clone() }.plan_with(&change).unwrap();
 
         let mut file = sim_scenario::parse("", question.head().as_bytes(), &question.set).unwrap();
         file.cluster.as_mut().unwrap().value.nodes =

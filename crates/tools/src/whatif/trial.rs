@@ -2,7 +2,7 @@
 
 use rayon::prelude::*;
 
-use crate::whatif::course::{self, ClientsView, Fate};
+use crate::whatif::observation::{self, RunObservation, ShardOutcome};
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
@@ -13,7 +13,7 @@ use sim_store::time::Span;
 const ENOUGH_IF_STUCK: u32 = 20;
 
 /// The thread pool and progress callback for executing runs.
-pub struct Bench<'a> {
+pub struct TrialRunner<'a> {
     pub pool: &'a rayon::ThreadPool,
     /// Called after each run.
     pub done: &'a (dyn Fn() + Sync),
@@ -22,49 +22,49 @@ pub struct Bench<'a> {
 /// The results of running one scenario with many seeds.
 #[derive(Debug, Clone)]
 pub struct Trial {
-    pub(super) courses: Vec<ClientsView>,
+    pub(super) observations: Vec<RunObservation>,
 }
 
 /// A sorted sample with one value per run.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Spread<T>(Vec<T>);
+pub struct SortedSample<T>(Vec<T>);
 
-impl Bench<'_> {
+impl TrialRunner<'_> {
     /// Runs a plan with the seeds `0..runs`.
     #[must_use]
     pub fn run(&self, plan: &Plan, runs: u32) -> Trial {
-        self.on(plan, 0..runs)
+        self.run_seeds(plan, 0..runs)
     }
 
     /// Like [`run`](Self::run), but stops early if none of the first runs recovers.
     pub(super) fn run_until_clear(&self, plan: &Plan, runs: u32) -> Trial {
-        let mut trial = self.on(plan, 0..runs.min(ENOUGH_IF_STUCK));
+        let mut trial = self.run_seeds(plan, 0..runs.min(ENOUGH_IF_STUCK));
         if trial.recovered() > 0 {
-            trial.courses.extend(self.on(plan, ENOUGH_IF_STUCK..runs).courses);
+            trial.observations.extend(self.run_seeds(plan, ENOUGH_IF_STUCK..runs).observations);
         }
         trial
     }
 
-    fn on(&self, plan: &Plan, seeds: std::ops::Range<u32>) -> Trial {
+    fn run_seeds(&self, plan: &Plan, seeds: std::ops::Range<u32>) -> Trial {
         let one = |seed: u32| {
-            let course = course::run(plan, Seed(seed.into()));
+            let observation = observation::run(plan, Seed(seed.into()));
             (self.done)();
-            course
+            observation
         };
-        let courses = self.pool.install(|| seeds.into_par_iter().map(one).collect());
-        Trial { courses }
+        let observations = self.pool.install(|| seeds.into_par_iter().map(one).collect());
+        Trial { observations }
     }
 }
 
-impl<T: Ord + Copy> FromIterator<T> for Spread<T> {
-    fn from_iter<I: IntoIterator<Item = T>>(values: I) -> Spread<T> {
+impl<T: Ord + Copy> FromIterator<T> for SortedSample<T> {
+    fn from_iter<I: IntoIterator<Item = T>>(values: I) -> SortedSample<T> {
         let mut values: Vec<T> = values.into_iter().collect();
         values.sort_unstable();
-        Spread(values)
+        SortedSample(values)
     }
 }
 
-impl<T: Ord + Copy + Default> Spread<T> {
+impl<T: Ord + Copy + Default> SortedSample<T> {
     /// Returns the given percentile without interpolation, or the default value if the sample is
     /// empty.
     #[must_use]
@@ -89,14 +89,14 @@ impl Trial {
     /// Returns the number of runs.
     #[must_use]
     pub fn runs(&self) -> usize {
-        self.courses.len()
+        self.observations.len()
     }
 
     /// Returns the number of runs that ended with all slots available.
     #[must_use]
     pub fn recovered(&self) -> usize {
-        let is_well = |course: &&ClientsView| course.shards.iter().all(|fate| fate.served);
-        self.courses.iter().filter(is_well).count()
+        let is_recovered = |run: &&RunObservation| run.shards.iter().all(|shard| shard.served);
+        self.observations.iter().filter(is_recovered).count()
     }
 
     /// Returns true if every run ended with all slots available.
@@ -107,17 +107,17 @@ impl Trial {
 
     /// Returns the number of acknowledged writes lost in each run.
     #[must_use]
-    pub fn lost(&self) -> Spread<u64> {
-        self.courses.iter().map(|course| course.lost).collect()
+    pub fn lost(&self) -> SortedSample<u64> {
+        self.observations.iter().map(|run| run.lost).collect()
     }
 
     /// Returns the time from the mitigation until all of `shards` were available, for the runs in
     /// which they recovered.
     #[must_use]
-    pub fn cured_after(&self, shards: &[usize]) -> Spread<Span> {
-        let each = self.courses.iter().filter_map(|course| {
+    pub fn mitigated_after(&self, shards: &[usize]) -> SortedSample<Span> {
+        let each = self.observations.iter().filter_map(|run| {
             let spans: Option<Vec<Span>> =
-                shards.iter().map(|&shard| course.shards[shard].cured_after).collect();
+                shards.iter().map(|&shard| run.shards[shard].mitigated_after).collect();
             spans?.into_iter().max()
         });
         each.collect()
@@ -126,79 +126,79 @@ impl Trial {
     /// Returns true if all of `shards` were available at the end of every run.
     #[must_use]
     pub fn always_serves(&self, shards: &[usize]) -> bool {
-        shards.iter().all(|&shard| self.fates(shard).all(|fate| fate.served))
+        shards.iter().all(|&shard| self.outcomes(shard).all(|fate| fate.served))
     }
 
     /// Returns the longest outage among `shards` in each run. An outage without recovery lasts
     /// until the end of the run.
     #[must_use]
-    pub fn outage(&self, shards: &[usize]) -> Spread<Span> {
+    pub fn outage(&self, shards: &[usize]) -> SortedSample<Span> {
         self.longest(shards, |(lasted, _)| lasted)
     }
 
     /// Returns the time from the fault to the start of the longest outage among `shards`.
     #[must_use]
-    pub fn begins_after(&self, shards: &[usize]) -> Spread<Span> {
+    pub fn begins_after(&self, shards: &[usize]) -> SortedSample<Span> {
         self.longest(shards, |(_, after)| after)
     }
 
     /// Returns the time from the fault to the end of the last outage among `shards`.
     #[must_use]
-    pub fn over_after(&self, shards: &[usize]) -> Spread<Span> {
-        let each = self.courses.iter().map(|course| {
-            shards.iter().map(|&shard| course.shards[shard].over).max().unwrap_or_default()
+    pub fn recovered_after(&self, shards: &[usize]) -> SortedSample<Span> {
+        let each = self.observations.iter().map(|run| {
+            shards.iter().map(|&shard| run.shards[shard].recovered_after).max().unwrap_or_default()
         });
         each.collect()
     }
 
-    fn longest(&self, shards: &[usize], of: impl Fn((Span, Span)) -> Span) -> Spread<Span> {
-        let each = self.courses.iter().map(|course| {
-            let outages = shards.iter().filter_map(|&shard| course.shards[shard].outage);
+    fn longest(&self, shards: &[usize], of: impl Fn((Span, Span)) -> Span) -> SortedSample<Span> {
+        let each = self.observations.iter().map(|run| {
+            let outages = shards.iter().filter_map(|&shard| run.shards[shard].outage);
             outages.max_by_key(|(lasted, _)| *lasted).map_or(Span::ZERO, &of)
         });
         each.collect()
     }
 
     /// Returns a shard's outcome in each run.
-    pub(super) fn fates(&self, shard: usize) -> impl Iterator<Item = Fate> {
-        self.courses.iter().map(move |course| course.shards[shard])
+    pub(super) fn outcomes(&self, shard: usize) -> impl Iterator<Item = ShardOutcome> {
+        self.observations.iter().map(move |run| run.shards[shard])
     }
 
     /// Returns the replica that was promoted for a shard. Returns `None` if there was no failover,
     /// or if different runs promoted different replicas.
     #[must_use]
-    pub fn heir(&self, shard: usize) -> Option<NodeNo> {
-        let mut heirs = self.fates(shard).filter_map(|fate| fate.heir);
-        let first = heirs.next()?;
-        heirs.all(|heir| heir == first).then_some(first)
+    pub fn promoted(&self, shard: usize) -> Option<NodeNo> {
+        let mut replicas = self.outcomes(shard).filter_map(|outcome| outcome.promoted);
+        let first = replicas.next()?;
+        replicas.all(|heir| heir == first).then_some(first)
     }
 
     /// Returns the number of runs with at least one failover.
     pub(crate) fn replaced(&self) -> usize {
         let is_replaced =
-            |course: &&ClientsView| course.shards.iter().any(|fate| fate.heir.is_some());
-        self.courses.iter().filter(is_replaced).count()
+            |run: &&RunObservation| run.shards.iter().any(|shard| shard.promoted.is_some());
+        self.observations.iter().filter(is_replaced).count()
     }
 
     /// Returns the error of the first run that could not be completed.
     #[must_use]
     pub fn failure(&self) -> Option<&Diagnostic> {
-        self.courses.iter().find_map(|course| course.failure.as_ref())
+        self.observations.iter().find_map(|run| run.failure.as_ref())
     }
 
     /// Returns true if all slots were available before the fault in every run.
-    pub(super) fn began_well(&self) -> bool {
-        self.courses.iter().all(|course| course.began_well)
+    pub(super) fn started_healthy(&self) -> bool {
+        self.observations.iter().all(|run| run.started_healthy)
     }
 
     /// Returns true if any run had an outage or lost a write.
     pub(super) fn was_noticed(&self) -> bool {
-        let outage = |course: &ClientsView| course.shards.iter().any(|fate| fate.outage.is_some());
-        self.courses.iter().any(|course| outage(course) || course.lost > 0)
+        let outage = |run: &RunObservation| run.shards.iter().any(|shard| shard.outage.is_some());
+        self.observations.iter().any(|run| outage(run) || run.lost > 0)
     }
 
     /// Returns the nodes that are down at the end of the first run.
     pub(super) fn down(&self) -> &[NodeNo] {
-        self.courses.first().map_or(&[], |course| &course.down)
+        self.observations.first().map_or(&[], |run| &run.down)
     }
 }

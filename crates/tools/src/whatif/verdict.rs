@@ -41,7 +41,7 @@ impl FaultOutcome {
     #[must_use]
     pub fn of(plan: &Plan, trial: &Trial) -> FaultOutcome {
         match trial.recovered() {
-            _ if !trial.began_well() => FaultOutcome::DownAlready,
+            _ if !trial.started_healthy() => FaultOutcome::DownAlready,
             0 => FaultOutcome::Stuck(Reason::of(plan, trial.down())),
             all if all == trial.runs() && !trial.was_noticed() => FaultOutcome::Unnoticed,
             all if all == trial.runs() => FaultOutcome::Recovers,
@@ -56,7 +56,7 @@ impl Reason {
     pub fn of(plan: &Plan, down: &[NodeNo]) -> Reason {
         let masters = || plan.masters.iter().filter(|master| !master.slots.is_empty());
         let left = masters().filter(|it| !down.contains(&it.node)).count();
-        let (of, without_heir) = (masters().count(), without_heir(plan, down));
+        let (of, without_heir) = (masters().count(), without_eligible_replica(plan, down));
         if left < majority(of) {
             Reason::NoMajority { left, of }
         } else if without_heir.is_empty() {
@@ -69,7 +69,7 @@ impl Reason {
 
 /// Returns the slot-owning masters that are down and have no replica eligible for failover.
 #[must_use]
-pub fn without_heir(plan: &Plan, down: &[NodeNo]) -> Vec<NodeNo> {
+pub fn without_eligible_replica(plan: &Plan, down: &[NodeNo]) -> Vec<NodeNo> {
     let may_take_over = |replica: &NodeNo| {
         !down.contains(replica) && !plan.nodes[replica.index()].config.replica_no_failover
     };

@@ -9,12 +9,12 @@ impl ToyCluster {
     pub(super) fn answer(&mut self, number: usize, words: &Args) -> Reply {
         let line = text_of(words);
         let node = &mut self.nodes[number];
-        for (start, spared, reply) in &mut node.scripted {
+        for (start, skips, reply) in &mut node.scripted {
             if line.starts_with(start.as_str()) {
-                if *spared == 0 {
+                if *skips == 0 {
                     return reply.clone();
                 }
-                *spared -= 1;
+                *skips -= 1;
             }
         }
         if let Some(queued) = &mut node.queued
@@ -64,7 +64,7 @@ impl ToyCluster {
         let node = &mut self.nodes[number];
         match word(1).to_ascii_uppercase().as_str() {
             "NODES" => Reply::bulk(self.nodes_text(number)),
-            "INFO" => Reply::bulk(format!("cluster_known_nodes:{}\r\n", node.knows.len() + 1)),
+            "INFO" => Reply::bulk(format!("cluster_known_nodes:{}\r\n", node.peers.len() + 1)),
             "SLOTS" => self.slots(number),
             "KEYSLOT" => Reply::Int(Slot::of_key(&words[2]).number().into()),
             "COUNTKEYSINSLOT" => Reply::Int(node.keys.of_slot(slot()).count() as i64),
@@ -87,7 +87,7 @@ impl ToyCluster {
         let me = &self.nodes[number];
         let mut text = String::new();
         let place = |address: &String| self.order.iter().position(|listed| listed == address);
-        let mut known = me.knows.clone();
+        let mut known = me.peers.clone();
         known.sort_by_key(place);
         for address in &known {
             let Some(other) = self.by_address(address) else { continue };
@@ -103,7 +103,7 @@ impl ToyCluster {
         let known = self
             .nodes
             .iter()
-            .filter(|node| node.address == me.address || me.knows.contains(&node.address));
+            .filter(|node| node.address == me.address || me.peers.contains(&node.address));
         let ranges = known.flat_map(|node| {
             node.slots.runs().map(|(first, last)| {
                 let master = vec![Reply::bulk("127.0.0.1"), Reply::Int(1), Reply::bulk(&node.id)];
@@ -202,22 +202,22 @@ impl ToyCluster {
     /// Completes a CLUSTER MEET. All nodes learn about the new node immediately.
     pub(super) fn join(&mut self, number: usize, met: usize) {
         let newcomer = self.nodes[number].address.clone();
-        let mut known = self.nodes[met].knows.clone();
+        let mut known = self.nodes[met].peers.clone();
         known.insert(0, self.nodes[met].address.clone());
         for address in &known {
             let other = self.by_address(address).expect("a known node");
-            self.nodes[other].knows.push(newcomer.clone());
+            self.nodes[other].peers.push(newcomer.clone());
             // The new node has the highest config epoch, so it wins any slot conflict.
             let claimed = self.nodes[number].slots.clone();
             claimed.iter().for_each(|slot| self.nodes[other].slots.remove(slot));
         }
-        self.nodes[number].knows = known;
+        self.nodes[number].peers = known;
     }
 
     fn replicate(&mut self, number: usize, id: &str) -> Reply {
         let master = self
             .by_id(id)
-            .filter(|&master| self.nodes[number].knows.contains(&self.nodes[master].address));
+            .filter(|&master| self.nodes[number].peers.contains(&self.nodes[master].address));
         match master {
             None => Reply::err(format!("Unknown node {id}")),
             Some(master) if self.nodes[master].master.is_some() => {
@@ -233,11 +233,11 @@ impl ToyCluster {
     fn forget(&mut self, number: usize, id: &str) -> Reply {
         let known = self.by_id(id).map(|other| self.nodes[other].address.clone());
         let node = &mut self.nodes[number];
-        match known.and_then(|address| node.knows.iter().position(|known| *known == address)) {
+        match known.and_then(|address| node.peers.iter().position(|known| *known == address)) {
             None => Reply::err(format!("Unknown node {id}")),
             Some(_) if node.master.as_deref() == Some(id) => Reply::err("Can't forget my master!"),
             Some(at) => {
-                node.knows.remove(at);
+                node.peers.remove(at);
                 Reply::ok()
             }
         }
@@ -296,7 +296,7 @@ fn nodes_line(node: &ToyNode, flags: &str, own: bool) -> String {
         port + 10_000,
         node.config_epoch
     );
-    for (first, last) in node.believed_slots(own).runs() {
+    for (first, last) in node.slots_in_view(own).runs() {
         line += &if first == last { format!(" {first}") } else { format!(" {first}-{last}") };
     }
     for (slot, (arrow, other)) in node.open.iter().filter(|_| own) {

@@ -62,11 +62,11 @@ impl Host for ToyCluster {
         let source = match &mut self.typed {
             Typed::Pipe(bytes) => bytes,
             Typed::Lines(lines) => {
-                if self.rest.is_empty() {
-                    self.rest = lines.pop_front().unwrap_or_default();
-                    self.printed.extend(&self.rest);
+                if self.pending_input.is_empty() {
+                    self.pending_input = lines.pop_front().unwrap_or_default();
+                    self.printed.extend(&self.pending_input);
                 }
-                &mut self.rest
+                &mut self.pending_input
             }
         };
         let rest = source.split_off(limit.min(source.len()));
@@ -74,11 +74,11 @@ impl Host for ToyCluster {
     }
 
     fn seed_draws(&mut self) {
-        self.draws = GlibcRand::new(self.second as u32);
+        self.rng = GlibcRand::new(self.second as u32);
     }
 
     fn draw(&mut self, bound: u32) -> u32 {
-        self.draws.next() % bound
+        self.rng.next() % bound
     }
 
     fn write_file(&mut self, path: &str, contents: &[u8]) -> Result<(), String> {

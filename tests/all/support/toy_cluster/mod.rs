@@ -30,9 +30,9 @@ pub struct ToyNode {
     /// from its role.
     pub seen_as: String,
     /// The addresses of the known peers, in CLUSTER NODES order.
-    pub knows: Vec<String>,
+    pub peers: Vec<String>,
     /// Slots that peers attribute to this node although it does not claim them.
-    pub rumoured: SlotSet,
+    pub stale_slots: SlotSet,
     pub in_cluster_mode: bool,
     pub password: Option<String>,
     pub config_epoch: u64,
@@ -56,7 +56,7 @@ pub enum Typed {
 pub struct ToyCluster {
     pub nodes: Vec<ToyNode>,
     pub typed: Typed,
-    rest: Vec<u8>,
+    pending_input: Vec<u8>,
     /// The interleaved stdout and stderr of redis-cli.
     pub printed: Vec<u8>,
     /// Every command sent, in order, formatted as `ADDRESS <- COMMAND`.
@@ -66,12 +66,12 @@ pub struct ToyCluster {
     /// The Unix time in seconds, which also seeds the RNG.
     pub second: i64,
     /// Whether the recorded output depends on the RNG of redis-cli.
-    pub draws_matter: bool,
+    pub depends_on_rng: bool,
     /// The value of `cluster-require-full-coverage`. Only used when converting to simulated nodes.
     pub full_coverage: bool,
     /// Whether real nodes would send the canned replies anyway, so that the recording can also be
     /// replayed on simulated nodes.
-    pub scripts_are_natural: bool,
+    pub scripts_are_realistic: bool,
     /// Overrides the order of CLUSTER NODES. By default, nodes are listed in the order they were
     /// added.
     pub order: Vec<String>,
@@ -80,7 +80,7 @@ pub struct ToyCluster {
     sleeps: u32,
     met: Vec<(usize, usize)>,
     connections: Vec<(usize, bool)>,
-    draws: GlibcRand,
+    rng: GlibcRand,
 }
 
 /// Keys and values by slot.
@@ -142,8 +142,8 @@ impl ToyNode {
             keys: ToyKeys::default(),
             alive: true,
             seen_as: String::new(),
-            knows: Vec::new(),
-            rumoured: SlotSet::default(),
+            peers: Vec::new(),
+            stale_slots: SlotSet::default(),
             in_cluster_mode: true,
             password: None,
             config_epoch: 1,
@@ -153,10 +153,10 @@ impl ToyNode {
     }
 
     /// Returns this node's slots, either in its own view or in the view of its peers.
-    pub fn believed_slots(&self, by_itself: bool) -> SlotSet {
+    pub fn slots_in_view(&self, own_view: bool) -> SlotSet {
         let mut slots = self.slots.clone();
-        if !by_itself {
-            self.rumoured.iter().for_each(|slot| slots.insert(slot));
+        if !own_view {
+            self.stale_slots.iter().for_each(|slot| slots.insert(slot));
         }
         slots
     }
@@ -171,21 +171,21 @@ impl ToyCluster {
         ToyCluster {
             nodes,
             typed: Typed::Pipe(Vec::new()),
-            rest: Vec::new(),
+            pending_input: Vec::new(),
             printed: Vec::new(),
             wire: Vec::new(),
             files: BTreeMap::new(),
             directory_exists: true,
             second: 0,
-            draws_matter: false,
+            depends_on_rng: false,
             full_coverage: true,
-            scripts_are_natural: false,
+            scripts_are_realistic: false,
             order: Vec::new(),
             join_after: 1,
             sleeps: 0,
             met: Vec::new(),
             connections: Vec::new(),
-            draws: GlibcRand::new(1),
+            rng: GlibcRand::new(1),
         }
     }
 
@@ -193,7 +193,7 @@ impl ToyCluster {
     pub fn introduce_all(&mut self) {
         let all: Vec<String> = self.nodes.iter().map(|node| node.address.clone()).collect();
         for node in &mut self.nodes {
-            node.knows = all.iter().filter(|&address| *address != node.address).cloned().collect();
+            node.peers = all.iter().filter(|&address| *address != node.address).cloned().collect();
         }
     }
 
@@ -244,18 +244,18 @@ impl ToyCluster {
         let address = self.at(port).address.clone();
         self.nodes.retain(|node| node.address != address);
         for node in &mut self.nodes {
-            node.knows.retain(|known| *known != address);
+            node.peers.retain(|known| *known != address);
         }
     }
 
     /// Adds a server that is not part of the cluster.
-    pub fn add_stranger(&mut self, port: u16) {
+    pub fn add_lone_node(&mut self, port: u16) {
         let address = format!("127.0.0.1:{port}");
         self.nodes.push(ToyNode::new(&format!("{port:0<40}"), &address));
     }
 
     /// Returns the first random number that redis-cli generates when seeded with `second`.
-    pub fn would_draw(&self, second: i64, bound: u32) -> u32 {
+    pub fn first_random(&self, second: i64, bound: u32) -> u32 {
         GlibcRand::new(second as u32).next() % bound
     }
 

@@ -1,7 +1,7 @@
 //! The `add-node` subcommand, which adds a master or, with `--cluster-slave`, a replica (cli §6).
 
-use super::join::JOIN_START;
-use super::{ClusterMember, Host, Manager, MemberIx, REFERENCE, Stop};
+use super::join::JOIN_DELAY;
+use super::{ClusterMember, Host, Manager, MemberIx, ENTRY_NODE, Stop};
 use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 
@@ -22,16 +22,16 @@ impl<H: Host> Manager<'_, H> {
         if self.connect(node).await.is_err() {
             return Err(self.fail(format_args!("[ERR] Sorry, can't connect to node {new}\n")));
         }
-        self.vet(node).await?;
+        self.check_can_join(node).await?;
         if self.release.has(COPIES_FUNCTIONS) && master.is_none() {
             self.copy_functions(node).await?;
         }
         self.info(format_args!(
             ">>> Send CLUSTER MEET to node {new} to make it join the cluster.\n"
         ));
-        let first = self[REFERENCE].address.clone();
+        let first = self[ENTRY_NODE].address.clone();
         let meet = args(["CLUSTER", "MEET", &first.host, &first.port.to_string()]);
-        self.demand(node, meet).await?;
+        self.send_checked(node, meet).await?;
         if let Some(master) = master {
             self.make_replica(node, master).await?;
         }
@@ -44,24 +44,24 @@ impl<H: Host> Manager<'_, H> {
     fn master_of_new_replica(&mut self) -> Result<MemberIx, Stop> {
         if let Some(id) = &self.options.master_id {
             return self.by_name(id).ok_or_else(|| {
-                self.fail(format_args!("[ERR] No such {} ID {id}\n", self.words.master))
+                self.fail(format_args!("[ERR] No such {} ID {id}\n", self.terms.master))
             });
         }
         let master = self.master_with_least_replicas().ok_or(Stop::Failed)?;
         let line =
-            format!("Automatically selected {} {}\n", self.words.master, self[master].address);
-        self.say(line);
+            format!("Automatically selected {} {}\n", self.terms.master, self[master].address);
+        self.print(line);
         Ok(master)
     }
 
     /// Copies the cluster's functions to a new master. Replicas receive them through replication.
     async fn copy_functions(&mut self, node: MemberIx) -> Result<(), Stop> {
         self.info(">>> Getting functions from cluster\n");
-        let functions = match self.ask(REFERENCE, args(["FUNCTION", "DUMP"])).await {
+        let functions = match self.send(ENTRY_NODE, args(["FUNCTION", "DUMP"])).await {
             Some(Reply::Bulk(functions)) => functions,
             other => {
                 let error = error_of(other.as_ref());
-                let server = self.words.server;
+                let server = self.terms.server;
                 self.info(format_args!(
                     ">>> Failed retrieving Functions from the cluster, skip this step as {server} \
                      version do not support function command (error = '{error}')\n"
@@ -73,7 +73,7 @@ impl<H: Host> Manager<'_, H> {
         self.info(format_args!(
             ">>> Send FUNCTION LIST to {address} to verify there is no functions in it\n"
         ));
-        match self.ask(node, args(["FUNCTION", "LIST"])).await {
+        match self.send(node, args(["FUNCTION", "LIST"])).await {
             Some(Reply::Array(libraries)) if libraries.is_empty() => {}
             Some(Reply::Array(_)) => {
                 return Err(self.fail(
@@ -91,7 +91,7 @@ impl<H: Host> Manager<'_, H> {
         self.info(format_args!(">>> Send FUNCTION RESTORE to {address}\n"));
         let mut restore = args(["FUNCTION", "RESTORE"]);
         restore.push(functions);
-        match self.ask(node, restore).await {
+        match self.send(node, restore).await {
             Some(reply) if reply.error().is_none() => Ok(()),
             other => {
                 let error = error_of(other.as_ref());
@@ -103,11 +103,11 @@ impl<H: Host> Manager<'_, H> {
     }
 
     async fn make_replica(&mut self, node: MemberIx, master: MemberIx) -> Result<(), Stop> {
-        self.host.sleep(JOIN_START).await;
+        self.host.sleep(JOIN_DELAY).await;
         self.wait_for_join().await;
         let (address, name) = (self[master].address.clone(), self[master].name.to_string());
         self.info(format_args!(">>> Configure node as replica of {address}.\n"));
-        self.demand(node, args(["CLUSTER", "REPLICATE", &name])).await.map(drop)
+        self.send_checked(node, args(["CLUSTER", "REPLICATE", &name])).await.map(drop)
     }
 }
 

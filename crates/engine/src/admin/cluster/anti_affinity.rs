@@ -7,7 +7,7 @@
 
 mod layout;
 
-use super::{Host, Manager, MemberIx, Words};
+use super::{Host, Manager, MemberIx, CliTerms};
 use layout::{Layout, SAME_AS_MASTER};
 
 impl<H: Host> Manager<'_, H> {
@@ -17,7 +17,7 @@ impl<H: Host> Manager<'_, H> {
         if layout.cost() == 0 {
             return;
         }
-        let Words { master: a_master, replicas, .. } = self.words;
+        let CliTerms { master: a_master, replicas, .. } = self.terms;
         self.info(format_args!(">>> Trying to optimize {replicas} allocation for anti-affinity\n"));
         self.host.seed_draws();
         for _ in 0..500 * self.nodes.len() {
@@ -45,7 +45,7 @@ impl<H: Host> Manager<'_, H> {
     fn layout(&self) -> Layout {
         let hosts = self.nodes_by_host();
         let hosts = hosts.iter().map(|nodes| nodes.iter().map(|&MemberIx(node)| node).collect());
-        Layout::new(hosts.collect(), self.nodes.iter().map(|its| (&its.name, its.master.as_ref())))
+        Layout::new(hosts.collect(), self.nodes.iter().map(|node| (&node.name, node.master.as_ref())))
     }
 
     /// Swaps the masters of an offending replica and a random other replica, unless that raises the

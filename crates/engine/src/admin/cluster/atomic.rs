@@ -11,9 +11,9 @@ use sim_store::time::Span;
 const IMPORTS_ATOMICALLY: Since = Since::redis(8, 10);
 
 /// The first server version that supports atomic slot migration.
-const SERVER: (u32, u32) = (8, 4);
+const MIN_SERVER_VERSION: (u32, u32) = (8, 4);
 
-const BETWEEN_LOOKS: Span = Span::secs(1);
+const POLL_INTERVAL: Span = Span::secs(1);
 
 /// Parses the major and minor version from an `INFO` reply.
 fn release(info: &str) -> Option<(u32, u32)> {
@@ -24,14 +24,14 @@ fn release(info: &str) -> Option<(u32, u32)> {
 
 impl<H: Host> Manager<'_, H> {
     /// Returns true if redis-cli and every node support atomic slot migration.
-    pub(super) async fn moves_at_once(&mut self) -> bool {
+    pub(super) async fn supports_atomic_migration(&mut self) -> bool {
         if !self.release.has(IMPORTS_ATOMICALLY) {
             return false;
         }
         for node in self.all() {
-            let info = self.ask(node, args(["INFO", "SERVER"])).await;
+            let info = self.send(node, args(["INFO", "SERVER"])).await;
             let info = info.as_ref().map_or("", text_of);
-            if release(info).is_none_or(|release| release < SERVER) {
+            if release(info).is_none_or(|release| release < MIN_SERVER_VERSION) {
                 return false;
             }
         }
@@ -39,7 +39,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Migrates slots atomically from `source` to `target` and waits for the task to complete.
-    pub(super) async fn move_at_once(
+    pub(super) async fn migrate_atomically(
         &mut self,
         (source, target): (MemberIx, MemberIx),
         slots: impl IntoIterator<Item = Slot>,
@@ -48,19 +48,19 @@ impl<H: Host> Manager<'_, H> {
         let slots: SlotSet = slots.into_iter().collect();
         let limits = slots.runs().flat_map(|(first, last)| [first.to_string(), last.to_string()]);
         let head = ["CLUSTER", "MIGRATION", "IMPORT"].map(str::to_owned);
-        let reply = self.demand(target, args(head.into_iter().chain(limits))).await?;
+        let reply = self.send_checked(target, args(head.into_iter().chain(limits))).await?;
         let task = text_of(&reply).to_owned();
         if !is_quiet {
-            self.say(format!("Waiting for migration task {task} to complete"));
+            self.print(format!("Waiting for migration task {task} to complete"));
         }
         loop {
             if !is_quiet {
-                self.say(".");
+                self.print(".");
             }
-            self.host.sleep(BETWEEN_LOOKS).await;
+            self.host.sleep(POLL_INTERVAL).await;
             let states =
                 [self.task_state(target, &task).await, self.task_state(source, &task).await];
-            let trouble = match states {
+            let error = match states {
                 [Some(target), Some(source)] if target == "completed" && source == "completed" => {
                     break;
                 }
@@ -71,12 +71,12 @@ impl<H: Host> Manager<'_, H> {
                 _ => "reply error",
             };
             if !is_quiet {
-                self.say("\n");
+                self.print("\n");
             }
-            return Err(self.fail(format_args!("clusterManagerAtomicMoveSlots: {trouble}\n")));
+            return Err(self.fail(format_args!("clusterManagerAtomicMoveSlots: {error}\n")));
         }
         if !is_quiet {
-            self.say("\n");
+            self.print("\n");
         }
         Ok(())
     }
@@ -84,7 +84,7 @@ impl<H: Host> Manager<'_, H> {
     /// Returns the state of a migration task on a node, or an empty string if the task is unknown
     /// there.
     async fn task_state(&mut self, node: MemberIx, task: &str) -> Option<String> {
-        let reply = self.ask(node, args(["CLUSTER", "MIGRATION", "STATUS", "ID", task])).await?;
+        let reply = self.send(node, args(["CLUSTER", "MIGRATION", "STATUS", "ID", task])).await?;
         let Reply::Array(tasks) = reply else { return None };
         let Some(Reply::Array(fields)) = tasks.first() else { return Some(String::new()) };
         let at = fields.iter().position(|field| field.text() == Some("state"))?;

@@ -1,6 +1,6 @@
 //! The `backup` subcommand, which saves an RDB file per master and the cluster topology (cli §16).
 
-use super::model::{ClusterMember, HalfMovedSlot};
+use super::model::{ClusterMember, OpenSlotEntry};
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::host::Address;
 use sim_store::resp::{Reply, args};
@@ -49,20 +49,20 @@ impl<H: Host> Manager<'_, H> {
 
     async fn save_data(&mut self, node: MemberIx, directory: &str) -> Result<(), Stop> {
         let ClusterMember { address, name, .. } = &self[node];
-        let program = self.words.server.to_ascii_lowercase();
+        let program = self.terms.server.to_ascii_lowercase();
         let Address { host, port } = address;
         let (address, file) =
             (address.clone(), format!("{directory}{program}-node-{host}-{port}-{name}.rdb"));
-        let master = self.words.master;
+        let master = self.terms.master;
         self.info(format_args!(">>> Node {address} -> Saving RDB...\n"));
-        let data = match self.ask(node, args(["SYNC"])).await {
+        let data = match self.send(node, args(["SYNC"])).await {
             Some(Reply::Bulk(data)) => data,
             Some(Reply::Error(error)) => {
-                self.say(format!("SYNC with {master} failed: -{error}\n"));
+                self.print(format!("SYNC with {master} failed: -{error}\n"));
                 return Err(Stop::exit(1));
             }
             _ => {
-                self.complain("Error reading bulk length while SYNCing\n");
+                self.eprint("Error reading bulk length while SYNCing\n");
                 return Err(Stop::exit(1));
             }
         };
@@ -71,12 +71,12 @@ impl<H: Host> Manager<'_, H> {
             self.host.close(connection);
         }
         let size = data.len();
-        self.complain(format!("SYNC sent to {master}, writing {size} bytes to '{file}'\n"));
+        self.eprint(format!("SYNC sent to {master}, writing {size} bytes to '{file}'\n"));
         if let Err(error) = self.host.write_file(&file, &data) {
-            self.complain(format!("Error opening '{file}': {error}\n"));
+            self.eprint(format!("Error opening '{file}': {error}\n"));
             return Err(Stop::exit(1));
         }
-        self.complain("Transfer finished with success.\n");
+        self.eprint("Transfer finished with success.\n");
         Ok(())
     }
 }
@@ -107,7 +107,7 @@ fn describe(member: &ClusterMember, errors: u32) -> String {
     text + "\n  }"
 }
 
-fn open_slots(list: &[HalfMovedSlot]) -> String {
+fn open_slots(list: &[OpenSlotEntry]) -> String {
     let entries: Vec<String> =
         list.iter().map(|entry| format!("\"{}\": \"{}\"", entry.slot, entry.other)).collect();
     entries.join(",")

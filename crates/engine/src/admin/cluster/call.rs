@@ -10,7 +10,7 @@ impl<H: Host> Manager<'_, H> {
         self.load_argument(&arguments[..1]).await?;
         let words = &arguments[1..];
         self.info(">>> Calling");
-        self.say(format!(" {}\n", words.join(" ")));
+        self.print(format!(" {}\n", words.join(" ")));
         for node in self.all() {
             let is_replica = self[node].master.is_some();
             if (self.options.only_masters && is_replica)
@@ -18,10 +18,10 @@ impl<H: Host> Manager<'_, H> {
             {
                 continue;
             }
-            let reply = self.ask(node, args(words)).await;
+            let reply = self.send(node, args(words)).await;
             let text = reply.map_or_else(|| b"Failed!".to_vec(), |reply| format::raw(&reply));
             let address = self[node].address.to_string();
-            self.say([address.as_bytes(), b": ", &text, b"\n"].concat());
+            self.print([address.as_bytes(), b": ", &text, b"\n"].concat());
         }
         Ok(())
     }

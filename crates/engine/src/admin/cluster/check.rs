@@ -6,8 +6,8 @@
 
 use super::hash_order::HashOrdered;
 use super::load::text_of;
-use super::model::{HalfMovedSlot, NodesLine, nodes_lines, slot_number};
-use super::{Host, Manager, MemberIx, REFERENCE, Stop};
+use super::model::{OpenSlotEntry, NodesLine, nodes_lines, slot_number};
+use super::{Host, Manager, MemberIx, ENTRY_NODE, Stop};
 use crate::admin::numbers::atoi;
 use sim_store::resp::{Reply, args};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
@@ -15,7 +15,7 @@ use sim_store::slot::{SLOTS, Slot, SlotSet};
 impl<H: Host> Manager<'_, H> {
     /// Checks the loaded cluster, and fails if a problem remains unrepaired.
     pub(super) async fn check_cluster(&mut self, list_nodes: bool) -> Result<(), Stop> {
-        let address = self[REFERENCE].address.clone();
+        let address = self[ENTRY_NODE].address.clone();
         self.info(format_args!(">>> Performing Cluster Check (using node {address})\n"));
         if list_nodes {
             self.show_nodes();
@@ -38,7 +38,7 @@ impl<H: Host> Manager<'_, H> {
     pub(super) fn show_nodes(&mut self) {
         for node in self.all() {
             let text = self[node].describe(0);
-            self.say(text + "\n");
+            self.print(text + "\n");
         }
     }
 
@@ -69,7 +69,7 @@ impl<H: Host> Manager<'_, H> {
     /// Returns a canonical string for a node's view of slot ownership, or `None` if the query fails
     /// or no slots are assigned.
     async fn signature(&mut self, node: MemberIx) -> Option<String> {
-        let reply = self.ask(node, args(["CLUSTER", "NODES"])).await?;
+        let reply = self.send(node, args(["CLUSTER", "NODES"])).await?;
         if reply.error().is_some() {
             return None;
         }
@@ -121,7 +121,7 @@ impl<H: Host> Manager<'_, H> {
     async fn check_coverage(&mut self) -> Result<Option<bool>, Stop> {
         self.info(">>> Check slots coverage...\n");
         let mut covered = SlotSet::default();
-        self.nodes.iter().for_each(|node| covered.unite(&node.slots));
+        self.nodes.iter().for_each(|node| covered.union_with(&node.slots));
         if covered.len() == SLOTS {
             self.success(format_args!("[OK] All {SLOTS} slots covered.\n"));
             return Ok(None);
@@ -182,7 +182,7 @@ impl<H: Host> Manager<'_, H> {
     /// Returns the number of keys that a node holds in a slot.
     pub(super) async fn count_keys(&mut self, node: MemberIx, slot: Slot) -> Result<i64, Stop> {
         let command = args(["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()]);
-        match self.demand(node, command).await? {
+        match self.send_checked(node, command).await? {
             Reply::Int(count) => Ok(count),
             _ => Err(Stop::Failed),
         }
@@ -211,7 +211,7 @@ fn slots_owned(line: NodesLine<'_>) -> Option<String> {
     (!columns.is_empty()).then(|| format!("{}:{}", line.name, columns.join(",")))
 }
 
-fn slot_list(open: &[HalfMovedSlot]) -> String {
+fn slot_list(open: &[OpenSlotEntry]) -> String {
     let slots: Vec<String> = open.iter().map(|entry| entry.slot.to_string()).collect();
     slots.join(",")
 }

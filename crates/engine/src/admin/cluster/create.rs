@@ -1,15 +1,15 @@
 //! The `create` subcommand, which plans masters, slots and replicas and then configures the nodes
 //! (cli §5).
 
-use super::join::JOIN_START;
+use super::join::JOIN_DELAY;
 use super::model::slot_number;
-use super::{ClusterMember, Host, Manager, MemberIx, REFERENCE, Stop, split_address};
+use super::{ClusterMember, Host, Manager, MemberIx, ENTRY_NODE, Stop, split_address};
 use crate::admin::cluster::check::succeeded;
 use crate::admin::host::Address;
-use crate::admin::release::SAYS_PRIMARY;
+use crate::admin::release::USES_PRIMARY;
 use sim_store::resp::args;
 use sim_store::rules::Since;
-use sim_store::slot::deal;
+use sim_store::slot::split_evenly;
 
 const ALLOWS_FEW_MASTERS: Since = Since::VALKEY;
 
@@ -17,19 +17,19 @@ impl<H: Host> Manager<'_, H> {
     /// Runs `create host1:port1 ... hostN:portN`.
     pub(super) async fn create(&mut self, arguments: &[String]) -> Result<(), Stop> {
         for argument in arguments {
-            self.take_in(argument).await?;
+            self.add_candidate(argument).await?;
         }
         let replicas = self.options.replicas;
         let masters = self.count_masters(replicas).await?;
-        let nodes = if self.release.has(SAYS_PRIMARY) { "node(s)" } else { "nodes" };
+        let nodes = if self.release.has(USES_PRIMARY) { "node(s)" } else { "nodes" };
         self.info(format_args!(
             ">>> Performing hash slots allocation on {} {nodes}...\n",
             self.nodes.len()
         ));
         let sequence = self.interleave_by_host();
         let (masters, pool) = sequence.split_at(masters.min(sequence.len()));
-        self.allot_slots(masters);
-        self.allot_replicas(masters, pool, replicas);
+        self.assign_slots(masters);
+        self.assign_replicas(masters, pool, replicas);
         self.optimize_anti_affinity();
         self.show_nodes();
         if !self.options.yes && !self.confirm("Can I set the above configuration?").await {
@@ -39,7 +39,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Connects to a node and checks that it can join a new cluster (cli §5.1).
-    async fn take_in(&mut self, argument: &str) -> Result<(), Stop> {
+    async fn add_candidate(&mut self, argument: &str) -> Result<(), Stop> {
         let Some(address) = split_address(argument) else {
             let shown = argument.rsplit_once('@').map_or(argument, |(address, _)| address);
             return Err(self.fail_on_stderr(format!("Invalid address format: {shown}\n")));
@@ -47,7 +47,7 @@ impl<H: Host> Manager<'_, H> {
         let node = MemberIx(self.nodes.len());
         self.nodes.push(ClusterMember::new(address));
         self.connect(node).await?;
-        self.vet(node).await
+        self.check_can_join(node).await
     }
 
     /// Returns the number of masters to create. With fewer than three, redis-cli fails and
@@ -100,11 +100,11 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Assigns a slot range to each master (cli §5.3).
-    fn allot_slots(&mut self, masters: &[MemberIx]) {
-        for (index, (range, &master)) in deal(masters.len()).zip(masters).enumerate() {
+    fn assign_slots(&mut self, masters: &[MemberIx]) {
+        for (index, (range, &master)) in split_evenly(masters.len()).zip(masters).enumerate() {
             let (first, last) = (*range.start(), *range.end());
-            let master_word = self.words.a_master;
-            self.say(format!("{master_word}[{index}] -> Slots {first} - {last}\n"));
+            let master_word = self.terms.master_capitalized;
+            self.print(format!("{master_word}[{index}] -> Slots {first} - {last}\n"));
             let member = &mut self[master];
             member.slot_count = last - first + 1;
             member.dirty = true;
@@ -114,27 +114,27 @@ impl<H: Host> Manager<'_, H> {
 
     /// Assigns the requested number of replicas to each master, then distributes any leftover nodes
     /// (cli §5.4).
-    fn allot_replicas(&mut self, masters: &[MemberIx], pool: &[MemberIx], replicas: i32) {
+    fn assign_replicas(&mut self, masters: &[MemberIx], pool: &[MemberIx], replicas: i32) {
         let mut pool = pool.to_vec();
         if !pool.is_empty() {
             pool.rotate_left(1);
         }
         for &master in masters {
             for _ in 0..replicas {
-                self.allot_replica(&mut pool, master);
+                self.assign_replica(&mut pool, master);
             }
         }
         if pool.is_empty() {
             return;
         }
-        self.say("Adding extra replicas...\n");
+        self.print("Adding extra replicas...\n");
         for &master in masters {
-            self.allot_replica(&mut pool, master);
+            self.assign_replica(&mut pool, master);
         }
     }
 
     /// Assigns one replica from the pool to `master`, preferring a node on a different host.
-    fn allot_replica(&mut self, pool: &mut Vec<MemberIx>, master: MemberIx) {
+    fn assign_replica(&mut self, pool: &mut Vec<MemberIx>, master: MemberIx) {
         if pool.is_empty() {
             return;
         }
@@ -146,7 +146,7 @@ impl<H: Host> Manager<'_, H> {
         self[replica].dirty = true;
         let line =
             format!("Adding replica {} to {}\n", self[replica].address, self[master].address);
-        self.say(line);
+        self.print(line);
     }
 
     /// Configures the nodes, joins them and runs a final cluster check, whose result is ignored
@@ -159,13 +159,13 @@ impl<H: Host> Manager<'_, H> {
         self.info(">>> Assign a different config epoch to each node\n");
         for (node, epoch) in self.all().zip(1..) {
             let epoch: u32 = epoch;
-            self.ask(node, args(["cluster", "set-config-epoch", &epoch.to_string()])).await;
+            self.send(node, args(["cluster", "set-config-epoch", &epoch.to_string()])).await;
         }
         self.info(">>> Sending CLUSTER MEET messages to join the cluster\n");
         for node in self.all().skip(1) {
             self.meet_first(node).await?;
         }
-        self.host.sleep(JOIN_START).await;
+        self.host.sleep(JOIN_DELAY).await;
         self.wait_for_join().await;
         for node in self.all() {
             self.flush(node).await;
@@ -183,7 +183,7 @@ impl<H: Host> Manager<'_, H> {
         }
         if let Some(master) = &member.master {
             let command = args(["CLUSTER", "REPLICATE", master.as_str()]);
-            let reply = self.ask(node, command).await;
+            let reply = self.send(node, command).await;
             self[node].dirty = reply.is_none_or(|reply| reply.error().is_some());
             return;
         }
@@ -192,16 +192,16 @@ impl<H: Host> Manager<'_, H> {
         // assignment.
         let count = usize::try_from(member.slot_count).unwrap_or(0);
         command.extend(member.slots.iter().take(count).map(|slot| slot.to_string().into_bytes()));
-        self.ask(node, command).await;
+        self.send(node, command).await;
         self[node].dirty = false;
     }
 
     async fn meet_first(&mut self, node: MemberIx) -> Result<(), Stop> {
-        let first = self[REFERENCE].address.clone();
+        let first = self[ENTRY_NODE].address.clone();
         let command = args(["cluster", "meet", &first.host, &first.port.to_string()]);
-        match self.ask(node, command).await {
+        match self.send(node, command).await {
             None => Err(self.fail_on_stderr("Failed to send CLUSTER MEET command.\n")),
-            reply => self.accept(node, reply).map(drop),
+            reply => self.check_reply(node, reply).map(drop),
         }
     }
 }

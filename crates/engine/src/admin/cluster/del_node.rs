@@ -12,18 +12,18 @@ impl<H: Host> Manager<'_, H> {
         let id = &arguments[1];
         self.info(format_args!(">>> Removing node {id} from cluster {address}\n"));
         self.load(address).await?;
-        let Some(doomed) = self.by_name(id) else {
+        let Some(removed) = self.by_name(id) else {
             return Err(self.fail(format_args!("[ERR] No such node ID {id}\n")));
         };
-        if self[doomed].slot_count != 0 {
-            let address = self[doomed].address.clone();
+        if self[removed].slot_count != 0 {
+            let address = self[removed].address.clone();
             return Err(self.fail(format_args!(
                 "[ERR] Node {address} is not empty! Reshard data away and try again.\n"
             )));
         }
         self.info(">>> Sending CLUSTER FORGET messages to the cluster...\n");
-        for node in self.all().filter(|&node| node != doomed) {
-            if self.keeps_absent && self[node].connection.is_none() {
+        for node in self.all().filter(|&node| node != removed) {
+            if self.keep_unreachable && self[node].connection.is_none() {
                 let address = self[node].address.clone();
                 self.warn(format_args!(
                     ">>> Skipping unreachable node {address}. It may need manual reconfiguration when \
@@ -33,18 +33,18 @@ impl<H: Host> Manager<'_, H> {
             }
             let master = self[node].master.as_ref();
             if master.is_some_and(|master| master.as_str().eq_ignore_ascii_case(id)) {
-                self.give_another_master(node).await?;
+                self.reassign_replica(node).await?;
             }
-            self.demand(node, args(["CLUSTER", "FORGET", id])).await?;
+            self.send_checked(node, args(["CLUSTER", "FORGET", id])).await?;
         }
-        if self.keeps_absent && self[doomed].connection.is_none() {
-            let address = self[doomed].address.clone();
+        if self.keep_unreachable && self[removed].connection.is_none() {
+            let address = self[removed].address.clone();
             self.warn(format_args!(
                 ">>> WARNING: Could not connect to node {address}, unable to send CLUSTER RESET.\n"
             ));
         } else {
             self.info(">>> Sending CLUSTER RESET SOFT to the deleted node.\n");
-            self.demand(doomed, args(["CLUSTER", "RESET", "SOFT"])).await?;
+            self.send_checked(removed, args(["CLUSTER", "RESET", "SOFT"])).await?;
         }
         if self.release.has(REMOVES_UNREACHABLE) {
             self.success(format_args!("[OK] Node {id} removed from the cluster.\n"));
@@ -54,11 +54,11 @@ impl<H: Host> Manager<'_, H> {
 
     /// Moves a replica to the master with the fewest replicas, which may be the node being deleted
     /// (cli §7).
-    async fn give_another_master(&mut self, replica: MemberIx) -> Result<(), Stop> {
+    async fn reassign_replica(&mut self, replica: MemberIx) -> Result<(), Stop> {
         let master = self.master_with_least_replicas().ok_or(Stop::Failed)?;
-        let (here, there) = (self[replica].address.clone(), self[master].address.clone());
-        self.info(format_args!(">>> {here} as replica of {there}\n"));
+        let (replica_addr, master_addr) = (self[replica].address.clone(), self[master].address.clone());
+        self.info(format_args!(">>> {replica_addr} as replica of {master_addr}\n"));
         let name = self[master].name.to_string();
-        self.demand(replica, args(["CLUSTER", "REPLICATE", &name])).await.map(drop)
+        self.send_checked(replica, args(["CLUSTER", "REPLICATE", &name])).await.map(drop)
     }
 }

@@ -2,8 +2,8 @@
 
 use super::hash_order::HashOrdered;
 use super::model::{ranges_text, slot_number};
-use super::move_slot::{MovedBy, SlotMove};
-use super::{Host, Manager, MemberIx, Stop, Words};
+use super::move_slot::{MoveMode, SlotMove};
+use super::{Host, Manager, MemberIx, Stop, CliTerms};
 use crate::admin::numbers::atoi;
 use sim_store::resp::{Reply, args};
 use sim_store::slot::{Slot, SlotSet};
@@ -25,7 +25,7 @@ struct UncoveredSlots {
 impl<H: Host> Manager<'_, H> {
     /// Repairs slot coverage. Returns true if at least one slot was fixed and nothing failed.
     pub(super) async fn fix_coverage(&mut self, covered: &SlotSet) -> Result<bool, Stop> {
-        self.refuse_danger("slots coverage")?;
+        self.require_reachable_masters("slots coverage")?;
         self.info(">>> Fixing slots coverage...\n");
         match self.cover(covered).await {
             Ok(fixed) => Ok(fixed > 0),
@@ -36,12 +36,12 @@ impl<H: Host> Manager<'_, H> {
 
     /// Refuses to fix anything while masters are unreachable, because they may own the affected
     /// slots (cli §12.2 step 0, cli §12.3 step 0).
-    pub(super) fn refuse_danger(&mut self, what: &str) -> Result<(), Stop> {
+    pub(super) fn require_reachable_masters(&mut self, what: &str) -> Result<(), Stop> {
         let count = self.unreachable_masters;
         if count == 0 || self.options.fix_with_unreachable_masters {
             return Ok(());
         }
-        let Words { tool, masters, .. } = self.words;
+        let CliTerms { tool, masters, .. } = self.terms;
         self.warn(format_args!(
             "*** Fixing {what} with {count} unreachable {masters} is dangerous: {tool} will assume \
              that slots about {masters} that are not reachable are not covered, and will try to \
@@ -56,7 +56,7 @@ impl<H: Host> Manager<'_, H> {
         let kinds = self.find_uncovered(covered).await?;
         let mut fixed = 0;
         let question = "Fix these slots by covering with a random node?";
-        if self.agrees(&kinds.none, "no keys across the cluster", question).await {
+        if self.confirm_fix(&kinds.none, "no keys across the cluster", question).await {
             for uncovered in &kinds.none {
                 let node = self.random_master().ok_or(Stop::Failed)?;
                 self.cover_with(node, uncovered.slot).await?;
@@ -64,16 +64,16 @@ impl<H: Host> Manager<'_, H> {
             }
         }
         let question = "Fix these slots by covering with those nodes?";
-        if self.agrees(&kinds.single, "keys in just one node", question).await {
+        if self.confirm_fix(&kinds.single, "keys in just one node", question).await {
             for uncovered in &kinds.single {
                 self.cover_with(uncovered.holders[0], uncovered.slot).await?;
                 fixed += 1;
             }
         }
         let question = "Fix these slots by moving keys into a single node?";
-        if self.agrees(&kinds.several, "keys in multiple nodes", question).await {
+        if self.confirm_fix(&kinds.several, "keys in multiple nodes", question).await {
             for uncovered in &kinds.several {
-                self.gather(uncovered).await?;
+                self.consolidate(uncovered).await?;
                 fixed += 1;
             }
         }
@@ -89,7 +89,7 @@ impl<H: Host> Manager<'_, H> {
             let mut holders = Vec::new();
             for &node in &masters {
                 let command = args(["CLUSTER", "GETKEYSINSLOT", &slot.to_string(), "1"]);
-                if matches!(self.demand(node, command).await?, Reply::Array(keys) if !keys.is_empty())
+                if matches!(self.send_checked(node, command).await?, Reply::Array(keys) if !keys.is_empty())
                 {
                     holders.push(node);
                 }
@@ -111,12 +111,12 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Lists a group of slots and prompts for confirmation. Returns false if the group is empty.
-    async fn agrees(&mut self, kind: &[Uncovered], have: &str, question: &str) -> bool {
+    async fn confirm_fix(&mut self, kind: &[Uncovered], have: &str, question: &str) -> bool {
         if kind.is_empty() {
             return false;
         }
         let slots: SlotSet = kind.iter().map(|uncovered| uncovered.slot).collect();
-        self.say(format!("The following uncovered slots have {have}:\n{}\n", ranges_text(&slots)));
+        self.print(format!("The following uncovered slots have {have}:\n{}\n", ranges_text(&slots)));
         self.confirm(question).await
     }
 
@@ -139,7 +139,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// Assigns a slot to the node that holds most of its keys, and migrates the remaining keys
     /// there.
-    async fn gather(&mut self, uncovered: &Uncovered) -> Result<(), Stop> {
+    async fn consolidate(&mut self, uncovered: &Uncovered) -> Result<(), Stop> {
         let slot = uncovered.slot;
         let target = self.with_most_keys(&uncovered.holders, slot).await.ok_or(Stop::Failed)?;
         let address = self[target].address.clone();
@@ -151,7 +151,7 @@ impl<H: Host> Manager<'_, H> {
             // Mark the slot as importing so that the source executes MIGRATE instead of redirecting
             // it.
             self.expect_set_slot(source, slot, "IMPORTING", target).await?;
-            self.move_slot(SlotMove { source, target, slot, manner: MovedBy::FixKeysOnly }).await?;
+            self.move_slot(SlotMove { source, target, slot, mode: MoveMode::FixKeysOnly }).await?;
             self.set_stable(source, slot).await?;
         }
         Ok(())

@@ -1,8 +1,8 @@
 //! Repair of slots left in the migrating or importing state (cli §12.2).
 
-use super::model::HalfMovedSlot;
-use super::move_slot::{MovedBy, SlotMove};
-use super::{Host, Manager, MemberIx, REFERENCE, Stop};
+use super::model::OpenSlotEntry;
+use super::move_slot::{MoveMode, SlotMove};
+use super::{Host, Manager, MemberIx, ENTRY_NODE, Stop};
 use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 use sim_store::slot::Slot;
@@ -25,16 +25,16 @@ struct OpenState {
 
 impl<H: Host> Manager<'_, H> {
     pub(super) async fn fix_open_slot(&mut self, slot: Slot) -> Result<(), Stop> {
-        self.refuse_danger("open slots")?;
+        self.require_reachable_masters("open slots")?;
         self.info(format_args!(">>> Fixing open slot {slot}\n"));
         let owners = self.potential_owners(slot).await?;
         let clear_owner = if let [owner] = owners.as_slice() { Some(*owner) } else { None };
-        let mut state = self.survey(slot, owners, clear_owner).await?;
+        let mut state = self.inspect_open_slot(slot, owners, clear_owner).await?;
         for (text, list) in
             [("migrating", &state.migrating_text), ("importing", &state.importing_text)]
         {
             if !list.is_empty() {
-                self.say(format!("Set as {text} in: {list}\n"));
+                self.print(format!("Set as {text} in: {list}\n"));
             }
         }
         let owner = match clear_owner {
@@ -62,7 +62,7 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Finds the nodes that are migrating the slot, importing it, or holding stray keys in it.
-    async fn survey(
+    async fn inspect_open_slot(
         &mut self,
         slot: Slot,
         owners: Vec<MemberIx>,
@@ -83,7 +83,7 @@ impl<H: Host> Manager<'_, H> {
                 importing.push(node);
                 // redis-cli 6.2.3 reads the entry node's host from the wrong location, so it prints
                 // as empty.
-                let is_misread = node == REFERENCE && !self.release.has(PRINTS_REFERENCE_HOST);
+                let is_misread = node == ENTRY_NODE && !self.release.has(PRINTS_REFERENCE_HOST);
                 let port = self[node].address.port;
                 importing_names.push(if is_misread { format!(":{port}") } else { name });
             }
@@ -96,7 +96,7 @@ impl<H: Host> Manager<'_, H> {
     /// Returns the number of keys that a node holds in a slot. A non-integer reply counts as zero.
     async fn expect_count(&mut self, node: MemberIx, slot: Slot) -> Result<i64, Stop> {
         let command = args(["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()]);
-        match self.demand(node, command).await? {
+        match self.send_checked(node, command).await? {
             Reply::Int(count) => Ok(count),
             _ => Ok(0),
         }
@@ -164,7 +164,7 @@ impl<H: Host> Manager<'_, H> {
     ) -> Result<(), Stop> {
         let (from, to) = (self[source].address.clone(), self[target].address.clone());
         self.info(format_args!(">>> Case 1: Moving slot {slot} from {from} to {to}\n"));
-        let step = SlotMove { source, target, slot, manner: MovedBy::Fix };
+        let step = SlotMove { source, target, slot, mode: MoveMode::Fix };
         self.move_slot(step).await?;
         self.note_moved(step);
         Ok(())
@@ -178,8 +178,8 @@ impl<H: Host> Manager<'_, H> {
             ">>> Case 2: Moving all the {slot} slot keys to its owner {address}\n"
         ));
         for &node in state.importing.iter().filter(|&&node| node != owner) {
-            let manner = MovedBy::FixKeysOnly;
-            self.move_slot(SlotMove { source: node, target: owner, slot, manner }).await?;
+            let mode = MoveMode::FixKeysOnly;
+            self.move_slot(SlotMove { source: node, target: owner, slot, mode }).await?;
             let address = self[node].address.clone();
             self.info(format_args!(">>> Setting {slot} as STABLE in {address}\n"));
             self.set_stable(node, slot).await?;
@@ -216,7 +216,7 @@ impl<H: Host> Manager<'_, H> {
                 ">>> Case 3: Moving slot {slot} from {from} to {to} and closing it on all the other \
                  importing nodes.\n"
             ));
-            self.move_slot(SlotMove { source, target, slot, manner: MovedBy::Fix }).await?;
+            self.move_slot(SlotMove { source, target, slot, mode: MoveMode::Fix }).await?;
         } else {
             self.info(format_args!(
                 ">>> Case 3: Closing slot {slot} on both migrating and importing nodes.\n"
@@ -240,7 +240,7 @@ impl<H: Host> Manager<'_, H> {
         let slot = state.slot;
         if owner != source {
             let command = args(["CLUSTER", "GETKEYSINSLOT", &slot.to_string(), "10"]);
-            if matches!(self.demand(source, command).await?, Reply::Array(keys) if !keys.is_empty())
+            if matches!(self.send_checked(source, command).await?, Reply::Array(keys) if !keys.is_empty())
             {
                 return self.cannot_fix(state, owner);
             }
@@ -252,7 +252,7 @@ impl<H: Host> Manager<'_, H> {
 
     fn cannot_fix(&mut self, state: &OpenState, owner: MemberIx) -> Result<(), Stop> {
         let (migrating, importing) = (&state.migrating_text, &state.importing_text);
-        let (address, tool) = (self[owner].address.clone(), self.words.tool);
+        let (address, tool) = (self[owner].address.clone(), self.terms.tool);
         Err(self.fail(format_args!(
             "[ERR] Sorry, {tool} can't fix this slot yet (work in progress). Slot is set as \
              migrating in {migrating}, as importing in {importing}, owner is {address}\n"
@@ -260,6 +260,6 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-fn find(list: &[HalfMovedSlot], slot: Slot) -> Option<&HalfMovedSlot> {
+fn find(list: &[OpenSlotEntry], slot: Slot) -> Option<&OpenSlotEntry> {
     list.iter().find(|open| open.slot == slot)
 }

@@ -1,6 +1,6 @@
 //! Forced slot assignment, and repair of slots with multiple owners (cli §12.4, cli §12.5).
 
-use super::move_slot::{MovedBy, SlotMove};
+use super::move_slot::{MoveMode, SlotMove};
 use super::{Host, Manager, MemberIx, Stop};
 use sim_store::resp::{Reply, args};
 use sim_store::slot::Slot;
@@ -24,8 +24,8 @@ impl<H: Host> Manager<'_, H> {
             let _ = self.delete_slot(node, slot).await;
             self.expect_set_slot(node, slot, "node", owner).await?;
             if count > 0 {
-                let manner = MovedBy::FixKeysOnly;
-                self.move_slot(SlotMove { source: node, target: owner, slot, manner }).await?;
+                let mode = MoveMode::FixKeysOnly;
+                self.move_slot(SlotMove { source: node, target: owner, slot, mode }).await?;
             }
             outcome = Ok(());
         }
@@ -58,38 +58,38 @@ impl<H: Host> Manager<'_, H> {
         slot: Slot,
         close: bool,
     ) -> Result<(), Stop> {
-        self.demand(owner, args(["MULTI"])).await?;
+        self.send_checked(owner, args(["MULTI"])).await?;
         // Errors while queueing commands are printed but otherwise ignored.
         let _ = self.delete_slot(owner, slot).await;
-        let _ = self.demand(owner, args(["CLUSTER", "ADDSLOTS", &slot.to_string()])).await;
+        let _ = self.send_checked(owner, args(["CLUSTER", "ADDSLOTS", &slot.to_string()])).await;
         if close {
             let _ = self.set_stable(owner, slot).await;
         }
         let _ = self.bump_epoch(owner).await;
-        let Reply::Array(replies) = self.demand(owner, args(["EXEC"])).await? else {
+        let Reply::Array(replies) = self.send_checked(owner, args(["EXEC"])).await? else {
             return Err(Stop::Failed);
         };
         match replies.into_iter().nth(ADDSLOTS) {
             None => Ok(()),
-            reply => self.accept(owner, reply).map(drop),
+            reply => self.check_reply(owner, reply).map(drop),
         }
     }
 
     /// Sends `CLUSTER DELSLOTS`, ignoring an error if the slot is already unassigned on that node.
     pub(super) async fn delete_slot(&mut self, node: MemberIx, slot: Slot) -> Result<(), Stop> {
-        let reply = self.ask(node, args(["CLUSTER", "DELSLOTS", &slot.to_string()])).await;
+        let reply = self.send(node, args(["CLUSTER", "DELSLOTS", &slot.to_string()])).await;
         if matches!(reply, Some(Reply::Error(_))) && !self.is_served(node, slot).await {
             return Ok(());
         }
-        self.accept(node, reply).map(drop)
+        self.check_reply(node, reply).map(drop)
     }
 
     pub(super) async fn set_stable(&mut self, node: MemberIx, slot: Slot) -> Result<(), Stop> {
         let command = args(["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"]);
-        self.demand(node, command).await.map(drop)
+        self.send_checked(node, command).await.map(drop)
     }
 
     pub(super) async fn bump_epoch(&mut self, node: MemberIx) -> Result<(), Stop> {
-        self.demand(node, args(["CLUSTER", "BUMPEPOCH"])).await.map(drop)
+        self.send_checked(node, args(["CLUSTER", "BUMPEPOCH"])).await.map(drop)
     }
 }

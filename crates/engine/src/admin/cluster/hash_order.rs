@@ -27,7 +27,7 @@ pub(super) struct HashOrder {
     next: Vec<u32>,
     table: ChainTable,
     /// During a rehash, the new table and the index of the next bucket to move.
-    growing: Option<(ChainTable, usize)>,
+    rehashing: Option<(ChainTable, usize)>,
 }
 
 /// A chained hash table with the newest key first in each bucket.
@@ -53,12 +53,12 @@ impl ChainTable {
 impl HashOrder {
     /// Records a lookup, which advances any rehash in progress by one step.
     pub(super) fn look_up(&mut self) {
-        self.move_step();
+        self.rehash_step();
     }
 
     /// Records an update to an existing key.
     pub(super) fn replace(&mut self) {
-        self.move_step();
+        self.rehash_step();
         self.grow_if_full();
     }
 
@@ -68,13 +68,13 @@ impl HashOrder {
         let key = self.hashes.len() as u32;
         self.hashes.push(hash);
         self.next.push(END);
-        let table = self.growing.as_mut().map_or(&mut self.table, |(bigger, _)| bigger);
+        let table = self.rehashing.as_mut().map_or(&mut self.table, |(bigger, _)| bigger);
         table.push(&mut self.next, hash, key);
     }
 
     /// Returns the key indices in iteration order.
     pub(super) fn iter(&self) -> impl Iterator<Item = usize> {
-        let bigger = self.growing.iter().flat_map(|(table, _)| &table.heads);
+        let bigger = self.rehashing.iter().flat_map(|(table, _)| &table.heads);
         self.table.heads.iter().chain(bigger).flat_map(|&head| {
             let next = |&key: &u32| self.next.get(key as usize).copied();
             std::iter::successors(Some(head), next)
@@ -84,20 +84,20 @@ impl HashOrder {
     }
 
     fn grow_if_full(&mut self) {
-        if self.growing.is_some() {
+        if self.rehashing.is_some() {
             return;
         }
         if self.table.heads.is_empty() {
             self.table = ChainTable::with_buckets(4);
         } else if self.table.used >= self.table.heads.len() {
             let count = (self.table.used + 1).next_power_of_two().max(4);
-            self.growing = Some((ChainTable::with_buckets(count), 0));
+            self.rehashing = Some((ChainTable::with_buckets(count), 0));
         }
     }
 
     /// Moves one bucket to the new table if a rehash is in progress.
-    fn move_step(&mut self) {
-        let Some((bigger, bucket)) = &mut self.growing else { return };
+    fn rehash_step(&mut self) {
+        let Some((bigger, bucket)) = &mut self.rehashing else { return };
         let mut empty_visits = 0;
         while self.table.heads[*bucket] == END {
             *bucket += 1;
@@ -116,7 +116,7 @@ impl HashOrder {
         *bucket += 1;
         if self.table.used == 0 {
             self.table = std::mem::take(bigger);
-            self.growing = None;
+            self.rehashing = None;
         }
     }
 }
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_come_in_the_order_of_the_real_table_appendix_b() {
+    fn iteration_order_matches_redis_appendix_b() {
         let open = [7, 9, 10, 12, 55, 300, 1234, 4000];
         assert_eq!(order(&[open, open].concat()), [10, 1234, 12, 55, 4000, 7, 300, 9]);
         assert_eq!(order(&[500, 501, 502, 3000, 15000]), [501, 500, 3000, 502, 15000]);
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_comes_again_only_gets_a_new_value() {
+    fn insert_replaces_existing_value() {
         let mut table = HashOrdered::new();
         table.insert("a", 1);
         table.insert("a", 2);

@@ -121,7 +121,7 @@ impl<H: Host> Manager<'_, H> {
     /// Prints the help text and fails, as redis-cli does. Version 6.2.3 prints it to stderr.
     pub(super) fn help(&mut self) -> Result<(), Stop> {
         if let Some(text) = LATER_HELP.get(self.release.0) {
-            self.say(text);
+            self.print(text);
             return Err(Stop::Failed);
         }
         let mut text = "Cluster Manager Commands:\n".to_owned();

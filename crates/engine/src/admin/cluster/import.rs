@@ -5,7 +5,7 @@
 //! with `--cluster-copy` corrupts the heap, so the process aborts on exit.
 
 use super::load::text_of;
-use super::vet::info_field;
+use super::preflight::info_field;
 use super::{Host, Manager, MemberIx, Stop, split_address};
 use crate::admin::host::{Address, Connection};
 use crate::admin::numbers::atoi;
@@ -36,7 +36,7 @@ impl<H: Host> Manager<'_, H> {
         self.import_from(&source).await?;
         self.host.close(source.connection);
         if !self.release.has(FIXES_COPY_AND_REPLACE) && self.options.copy && self.options.replace {
-            self.complain("free(): invalid next size (fast)\n");
+            self.eprint("free(): invalid next size (fast)\n");
             return Err(Stop::exit(ABORTED));
         }
         Ok(())
@@ -60,7 +60,7 @@ impl<H: Host> Manager<'_, H> {
         let connection = match self.host.connect(&address).await {
             Ok(connection) => connection,
             Err(error) => {
-                let server = self.words.server;
+                let server = self.terms.server;
                 return Err(self.fail_on_stderr(format!(
                     "Could not connect to {server} at {address}: {error}.\n"
                 )));
@@ -68,7 +68,7 @@ impl<H: Host> Manager<'_, H> {
         };
         if let Some(command) = self.options.from_credentials.auth_command() {
             match self.host.call(connection, command).await {
-                Ok(Reply::Error(_)) => self.complain("Warning: AUTH failed\n"),
+                Ok(Reply::Error(_)) => self.eprint("Warning: AUTH failed\n"),
                 Ok(_) => {}
                 Err(_) => return Err(Stop::Failed),
             }
@@ -77,11 +77,11 @@ impl<H: Host> Manager<'_, H> {
     }
 
     async fn import_from(&mut self, source: &ImportServer) -> Result<(), Stop> {
-        let info = self.ask_source(source, args(["INFO"])).await?;
+        let info = self.send_to_source(source, args(["INFO"])).await?;
         if info_field(text_of(&info), "cluster_enabled") != 0 {
             return Err(self.fail("[ERR] The source node should not be a cluster node.\n"));
         }
-        let size = match self.ask_source(source, args(["DBSIZE"])).await? {
+        let size = match self.send_to_source(source, args(["DBSIZE"])).await? {
             Reply::Int(size) => size,
             _ => 0,
         };
@@ -89,8 +89,8 @@ impl<H: Host> Manager<'_, H> {
         let mut cursor = 0;
         loop {
             let scan = args(["SCAN", &cursor.to_string(), "COUNT", "1000"]);
-            let reply = self.ask_source(source, scan).await?;
-            let (next, keys) = scanned(&reply).ok_or(Stop::Failed)?;
+            let reply = self.send_to_source(source, scan).await?;
+            let (next, keys) = parse_scan_reply(&reply).ok_or(Stop::Failed)?;
             for key in keys {
                 self.import_key(source, key).await?;
             }
@@ -105,14 +105,14 @@ impl<H: Host> Manager<'_, H> {
         let owner = self.owner_of(Slot::of_key(key)).ok_or(Stop::Failed)?;
         let Address { host, port } = self[owner].address.clone();
         let shown = String::from_utf8_lossy(key);
-        self.say(format!("Migrating {shown} to {host}:{port}: "));
+        self.print(format!("Migrating {shown} to {host}:{port}: "));
         let timeout = self.options.timeout_ms.to_string();
         let mut command = args(["MIGRATE", &host, &port.to_string()]);
         command.push(key.to_vec());
         command.extend(args(["0", &timeout]));
-        command.extend(self.credentials.migrate_words());
+        command.extend(self.credentials.migrate_args());
         command.extend(args(self.import_flags()));
-        self.ask_source(source, command).await?;
+        self.send_to_source(source, command).await?;
         self.success("OK\n");
         Ok(())
     }
@@ -134,7 +134,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// Sends a command to the source server, and prints the error and fails if it gets an error
     /// reply.
-    async fn ask_source(&mut self, source: &ImportServer, command: Args) -> Result<Reply, Stop> {
+    async fn send_to_source(&mut self, source: &ImportServer, command: Args) -> Result<Reply, Stop> {
         match self.host.call(source.connection, command).await {
             Ok(Reply::Error(error)) => {
                 let address = &source.address;
@@ -149,7 +149,7 @@ impl<H: Host> Manager<'_, H> {
 }
 
 /// Extracts the next cursor and the keys from a `SCAN` reply.
-fn scanned(reply: &Reply) -> Option<(i32, Vec<&[u8]>)> {
+fn parse_scan_reply(reply: &Reply) -> Option<(i32, Vec<&[u8]>)> {
     let Reply::Array(parts) = reply else { return None };
     let [cursor, Reply::Array(keys)] = parts.as_slice() else { return None };
     let keys = keys.iter().filter_map(|key| match key {

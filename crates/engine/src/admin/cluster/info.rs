@@ -25,7 +25,7 @@ impl<H: Host> Manager<'_, H> {
         let mut masters = 0;
         let mut keys = 0_i64;
         for node in self.masters() {
-            let reply = self.ask(node, args(["DBSIZE"])).await;
+            let reply = self.send(node, args(["DBSIZE"])).await;
             let Some(Reply::Int(count)) = reply else {
                 let error = reply.as_ref().and_then(Reply::error).unwrap_or_default().to_owned();
                 return self.print_reply_error(node, &error);
@@ -40,15 +40,15 @@ impl<H: Host> Manager<'_, H> {
                 member.name.short(),
                 member.slot_count,
                 replicas.count(),
-                self.words.replicas
+                self.terms.replicas
             );
-            self.say(line);
+            self.print(line);
             masters += 1;
             keys += count;
         }
-        let word = self.words.masters;
+        let word = self.terms.masters;
         self.success(format_args!("[OK] {keys} keys in {masters} {word}.\n"));
         let per_slot = keys as f32 / f32::from(SLOTS);
-        self.say(format!("{per_slot:.2} keys per slot on average.\n"));
+        self.print(format!("{per_slot:.2} keys per slot on average.\n"));
     }
 }

@@ -14,13 +14,13 @@ pub(in crate::admin) const JOINING: &str = "Waiting for the cluster to join\n";
 
 /// The delay before the first poll. redis-cli waits so that nodes which have not started to join
 /// yet are not mistaken for being in agreement.
-pub(super) const JOIN_START: Span = Span::secs(1);
+pub(super) const JOIN_DELAY: Span = Span::secs(1);
 
-const BETWEEN_LOOKS: Span = Span::secs(1);
+const POLL_INTERVAL: Span = Span::secs(1);
 
 /// The base number of polls between checks for broken links. The actual number grows with the
 /// cluster size.
-const PATIENCE: u32 = 20;
+const POLLS_PER_LINK_CHECK: u32 = 20;
 
 const BUS_PORT_ADVICE: &str = "Cluster bus ports must be reachable by every node.\n\
     Remember that cluster bus ports are different from standard instance ports.\n";
@@ -28,19 +28,19 @@ const BUS_PORT_ADVICE: &str = "Cluster bus ports must be reachable by every node
 impl<H: Host> Manager<'_, H> {
     /// Polls until all nodes agree on the slot configuration, printing a dot each second.
     pub(super) async fn wait_for_join(&mut self) {
-        self.say(JOINING);
-        let patience = PATIENCE + (self.nodes.len() as f32 * 0.15) as u32;
+        self.print(JOINING);
+        let polls_per_check = POLLS_PER_LINK_CHECK + (self.nodes.len() as f32 * 0.15) as u32;
         let mut dots = 0;
         while !self.nodes_agree().await {
-            self.say(".");
-            self.host.sleep(BETWEEN_LOOKS).await;
+            self.print(".");
+            self.host.sleep(POLL_INTERVAL).await;
             dots += 1;
-            if dots > patience {
+            if dots > polls_per_check {
                 self.warn_of_broken_links().await;
                 dots = 0;
             }
         }
-        self.say("\n");
+        self.print("\n");
     }
 
     async fn warn_of_broken_links(&mut self) {
@@ -57,12 +57,12 @@ impl<H: Host> Manager<'_, H> {
         if unreachable.len() == 0 {
             return;
         }
-        self.say("\n");
+        self.print("\n");
         self.error(format_args!("Warning: {} node(s) may be unreachable\n", unreachable.len()));
         for (address, from) in unreachable.iter() {
             self.error(unreachable_line(address));
-            for place in from {
-                self.error(format_args!("   {place}\n"));
+            for observer in from {
+                self.error(format_args!("   {observer}\n"));
             }
             self.error(BUS_PORT_ADVICE);
         }
@@ -70,7 +70,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// Returns the addresses of the peers that `node` has no working link to.
     async fn broken_links(&mut self, node: MemberIx) -> Vec<String> {
-        let Ok(reply) = self.demand(node, args(["CLUSTER", "NODES"])).await else {
+        let Ok(reply) = self.send_checked(node, args(["CLUSTER", "NODES"])).await else {
             return Vec::new();
         };
         let broken = |line: &NodesLine<'_>| {
@@ -88,14 +88,14 @@ impl<H: Host> Manager<'_, H> {
 /// Formats the warning for an unreachable `ip:port@bus_port`. Like redis-cli, this drops the client
 /// port even when there is no bus port.
 fn unreachable_line(address: &str) -> String {
-    let (place, bus_port) = address.rsplit_once('@').unwrap_or((address, ""));
-    let host = place.rsplit_once(':').map(|(host, _)| host);
+    let (endpoint, bus_port) = address.rsplit_once('@').unwrap_or((address, ""));
+    let host = endpoint.rsplit_once(':').map(|(host, _)| host);
     match (host, atoi(bus_port)) {
         (Some(host), bus_port) if bus_port != 0 => {
             format!(" - The port {bus_port} of node {host} may be unreachable from:\n")
         }
         (host, _) => {
-            format!(" - Node {} may be unreachable from:\n", host.unwrap_or(place))
+            format!(" - Node {} may be unreachable from:\n", host.unwrap_or(endpoint))
         }
     }
 }
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bus_port_is_named_if_the_address_has_one_5_6() {
+    fn warning_includes_bus_port_5_6() {
         let line = unreachable_line("127.0.0.1:7000@17000");
         assert_eq!(line, " - The port 17000 of node 127.0.0.1 may be unreachable from:\n");
         let line = unreachable_line("127.0.0.1:7000");

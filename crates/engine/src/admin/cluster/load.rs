@@ -1,7 +1,7 @@
 //! Discovery of the cluster from a single entry node (cli §3.1-cli §3.3).
 
 use super::model::{ClusterMember, NodesLine, nodes_lines};
-use super::{Host, Manager, MemberIx, REFERENCE, Stop, split_address};
+use super::{Host, Manager, MemberIx, ENTRY_NODE, Stop, split_address};
 use crate::admin::host::Address;
 use sim_store::resp::{Reply, args};
 
@@ -13,10 +13,10 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Builds the node list from the entry node's `CLUSTER NODES` output.
-    pub(super) async fn load(&mut self, reference: Address) -> Result<(), Stop> {
-        self.nodes = vec![ClusterMember::new(reference)];
-        self.connect(REFERENCE).await?;
-        self.load_from_reference().await
+    pub(super) async fn load(&mut self, entry: Address) -> Result<(), Stop> {
+        self.nodes = vec![ClusterMember::new(entry)];
+        self.connect(ENTRY_NODE).await?;
+        self.load_from_entry_node().await
     }
 
     /// Reloads the cluster, reusing the connection to the first node (cli §5.6 step 9).
@@ -25,13 +25,13 @@ impl<H: Host> Manager<'_, H> {
             self.host.close(connection);
         }
         self.nodes.truncate(1);
-        self.load_from_reference().await
+        self.load_from_entry_node().await
     }
 
-    async fn load_from_reference(&mut self) -> Result<(), Stop> {
-        self.require_cluster_mode(REFERENCE).await?;
-        let reply = self.demand(REFERENCE, args(["CLUSTER", "NODES"])).await?;
-        for friend in self.read_reference(text_of(&reply))? {
+    async fn load_from_entry_node(&mut self) -> Result<(), Stop> {
+        self.require_cluster_mode(ENTRY_NODE).await?;
+        let reply = self.send_checked(ENTRY_NODE, args(["CLUSTER", "NODES"])).await?;
+        for friend in self.read_entry_listing(text_of(&reply))? {
             self.load_friend(friend).await;
         }
         self.count_replicas();
@@ -46,31 +46,31 @@ impl<H: Host> Manager<'_, H> {
             Err(error) => {
                 return Err(self.fail_on_stderr(format!(
                     "Could not connect to {} at {address}: {error}\n",
-                    self.words.server
+                    self.terms.server
                 )));
             }
         };
         self[node].connection = Some(connection);
         if let Some(command) = self.credentials.auth_command() {
-            self.demand(node, command).await?;
+            self.send_checked(node, command).await?;
         }
         Ok(())
     }
 
     /// Parses the entry node's listing and returns its peers, which redis-cli calls friends.
-    fn read_reference(&mut self, text: &str) -> Result<Vec<ClusterMember>, Stop> {
+    fn read_entry_listing(&mut self, text: &str) -> Result<Vec<ClusterMember>, Stop> {
         let mut friends = Vec::new();
         for line in nodes_lines(text) {
             if line.is_myself() {
-                self.apply_own_line(REFERENCE, &line);
+                self.apply_own_line(ENTRY_NODE, &line);
                 continue;
             }
             let Some(address) = split_address(line.address) else {
                 return Err(self.fail_on_stderr("Error: invalid CLUSTER NODES reply\n"));
             };
             let mut friend = ClusterMember::new(address);
-            if self.keeps_absent {
-                friend.apply_hearsay(&line);
+            if self.keep_unreachable {
+                friend.apply_peer_view(&line);
             }
             friend.apply_identity(&line);
             friends.push(friend);
@@ -87,11 +87,11 @@ impl<H: Host> Manager<'_, H> {
     async fn load_friend(&mut self, friend: ClusterMember) {
         let node = MemberIx(self.nodes.len());
         self.nodes.push(friend);
-        if self.ask_friend(node).await.is_err() {
+        if self.query_friend(node).await.is_err() {
             if !self[node].flags.slave {
                 self.unreachable_masters += 1;
             }
-            if self.keeps_absent {
+            if self.keep_unreachable {
                 return;
             }
             if let Some(connection) = self[node].connection {
@@ -101,13 +101,13 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    async fn ask_friend(&mut self, node: MemberIx) -> Result<(), Stop> {
+    async fn query_friend(&mut self, node: MemberIx) -> Result<(), Stop> {
         let Address { host, port } = &self[node].address;
         if host.is_empty() || *port == 0 {
             return Err(Stop::Failed);
         }
         self.connect(node).await?;
-        let reply = self.ask(node, args(["CLUSTER", "NODES"])).await;
+        let reply = self.send(node, args(["CLUSTER", "NODES"])).await;
         let Some(reply) = reply.filter(|reply| reply.error().is_none()) else {
             let address = self[node].address.clone();
             return Err(self.fail(format_args!("[ERR] Unable to load info for node {address}\n")));
@@ -133,7 +133,7 @@ impl<H: Host> Manager<'_, H> {
                     let address = self[node].address.clone();
                     self.warn(format_args!(
                         "*** WARNING: {address} claims to be {} of unknown node ID {master}.\n",
-                        self.words.replica
+                        self.terms.replica
                     ));
                 }
             }

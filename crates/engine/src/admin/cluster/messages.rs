@@ -35,7 +35,7 @@ impl<H: Host> Manager<'_, H> {
 
     /// Prints an error to stderr and returns `Stop::Failed`.
     pub(super) fn fail_on_stderr(&mut self, text: impl AsRef<[u8]>) -> Stop {
-        self.complain(text);
+        self.eprint(text);
         Stop::Failed
     }
 
@@ -47,9 +47,9 @@ impl<H: Host> Manager<'_, H> {
 
     fn log(&mut self, colour: &str, text: impl fmt::Display) {
         if self.colours {
-            self.say(format!("\x1b[{colour}{text}\x1b[0m"));
+            self.print(format!("\x1b[{colour}{text}\x1b[0m"));
         } else {
-            self.say(text.to_string());
+            self.print(text.to_string());
         }
     }
 }

@@ -25,12 +25,12 @@ mod messages;
 mod model;
 mod move_slot;
 mod plan;
-mod questions;
+mod prompts;
 mod rebalance;
 mod reshard;
 mod set_timeout;
 mod table;
-mod vet;
+mod preflight;
 
 use std::ops::{Index, IndexMut};
 
@@ -39,7 +39,7 @@ pub(super) use join::JOINING;
 use super::host::{Address, Channel, Host};
 use super::numbers::atoi;
 use super::options::{ClusterCommand, ClusterOptions, Credentials, ToolOptions};
-use super::release::{REMOVES_UNREACHABLE, ToolRelease, Words};
+use super::release::{REMOVES_UNREACHABLE, ToolRelease, CliTerms};
 use super::{Shell, Stop};
 use model::{ClusterMember, NodeName};
 use sim_store::resp::{Args, Reply};
@@ -58,25 +58,25 @@ pub(super) async fn run<H: Host>(
     let mut manager = Manager {
         host,
         release,
-        words: release.words(),
+        terms: release.terms(),
         options: &command.options,
         credentials: &options.credentials,
         colours: shell.colours,
         verbose: options.verbose,
         fixing: command.name == "fix",
-        refusal: None,
-        keeps_absent: release.has(REMOVES_UNREACHABLE) && command.name == "del-node",
+        last_error: None,
+        keep_unreachable: release.has(REMOVES_UNREACHABLE) && command.name == "del-node",
         nodes: Vec::new(),
         unreachable_masters: 0,
         errors: 0,
     };
     let arguments = command.arguments.as_slice();
     let Some(arity) = help::arity(&command.name, release) else {
-        manager.complain("Unknown --cluster subcommand\n");
+        manager.eprint("Unknown --cluster subcommand\n");
         return Err(Stop::exit(1));
     };
     if !arity.allows(arguments.len()) {
-        manager.complain("[ERR] Wrong number of arguments for specified --cluster sub command\n");
+        manager.eprint("[ERR] Wrong number of arguments for specified --cluster sub command\n");
         return Err(Stop::exit(1));
     }
     match command.name.as_str() {
@@ -99,7 +99,7 @@ pub(super) async fn run<H: Host>(
 struct Manager<'a, H> {
     host: &'a mut H,
     release: ToolRelease,
-    words: &'static Words,
+    terms: &'static CliTerms,
     options: &'a ClusterOptions,
     credentials: &'a Credentials,
     colours: bool,
@@ -107,9 +107,9 @@ struct Manager<'a, H> {
     /// Whether to repair the problems that the check finds.
     fixing: bool,
     /// The error reply to the most recent slot migration command, if any.
-    refusal: Option<String>,
+    last_error: Option<String>,
     /// Whether unreachable nodes are kept in `nodes`.
-    keeps_absent: bool,
+    keep_unreachable: bool,
     /// The nodes in load order (cli §3.3).
     nodes: Vec<ClusterMember>,
     /// The number of known masters that could not be loaded (cli §3.3).
@@ -123,7 +123,7 @@ struct Manager<'a, H> {
 struct MemberIx(usize);
 
 /// The node given on the command line.
-const REFERENCE: MemberIx = MemberIx(0);
+const ENTRY_NODE: MemberIx = MemberIx(0);
 
 impl<H> Index<MemberIx> for Manager<'_, H> {
     type Output = ClusterMember;
@@ -156,15 +156,15 @@ impl<H> Manager<'_, H> {
     }
 
     /// Returns the first node whose ID starts with the given prefix (cli §3.4).
-    fn by_abbreviated_name(&self, start: &str) -> Option<MemberIx> {
-        let start = start.to_ascii_lowercase();
+    fn by_abbreviated_name(&self, prefix: &str) -> Option<MemberIx> {
+        let start = prefix.to_ascii_lowercase();
         self.all().find(|&ix| self[ix].name.as_str().starts_with(&start))
     }
 
     /// Returns the first master with the fewest replicas, using the counts from load time (cli
     /// §3.4).
     fn master_with_least_replicas(&self) -> Option<MemberIx> {
-        let absent = |ix: &MemberIx| self.keeps_absent && self[*ix].connection.is_none();
+        let absent = |ix: &MemberIx| self.keep_unreachable && self[*ix].connection.is_none();
         let masters = self.masters().into_iter().filter(|ix| !absent(ix));
         masters.min_by_key(|&ix| self[ix].replica_count)
     }
@@ -173,21 +173,21 @@ impl<H> Manager<'_, H> {
 impl<H: Host> Manager<'_, H> {
     /// Sends a command to a node. Returns `None`, without printing anything, if the connection is
     /// lost.
-    async fn ask(&mut self, node: MemberIx, command: Args) -> Option<Reply> {
+    async fn send(&mut self, node: MemberIx, command: Args) -> Option<Reply> {
         let connection = self[node].connection?;
         self.host.call(connection, command).await.ok()
     }
 
     /// Sends a command to a node, and prints the error and fails if it gets an error reply (cli
     /// §3.7).
-    async fn demand(&mut self, node: MemberIx, command: Args) -> Result<Reply, Stop> {
-        let reply = self.ask(node, command).await;
-        self.accept(node, reply)
+    async fn send_checked(&mut self, node: MemberIx, command: Args) -> Result<Reply, Stop> {
+        let reply = self.send(node, command).await;
+        self.check_reply(node, reply)
     }
 
     /// Converts a missing reply or an error reply into a failure, printing the error reply (cli
     /// §3.7).
-    fn accept(&mut self, node: MemberIx, reply: Option<Reply>) -> Result<Reply, Stop> {
+    fn check_reply(&mut self, node: MemberIx, reply: Option<Reply>) -> Result<Reply, Stop> {
         match reply {
             None => Err(Stop::Failed),
             Some(Reply::Error(text)) => {
@@ -205,21 +205,21 @@ impl<H: Host> Manager<'_, H> {
 
     /// Parses the address arguments, or prints a usage error and fails (cli §2.1).
     fn address_argument(&mut self, arguments: &[String]) -> Result<Address, Stop> {
-        address_in(arguments).ok_or_else(|| self.fail_on_stderr(BAD_ADDRESS))
+        parse_address(arguments).ok_or_else(|| self.fail_on_stderr(BAD_ADDRESS))
     }
 
-    fn complain(&mut self, text: impl AsRef<[u8]>) {
+    fn eprint(&mut self, text: impl AsRef<[u8]>) {
         self.host.print(Channel::Stderr, text.as_ref());
     }
 
-    fn say(&mut self, text: impl AsRef<[u8]>) {
+    fn print(&mut self, text: impl AsRef<[u8]>) {
         self.host.print(Channel::Stdout, text.as_ref());
     }
 }
 
 /// Returns the servers that a subcommand first connects to. The list is empty if it exits before
 /// connecting.
-pub(super) fn contacts(command: &ClusterCommand) -> Vec<Address> {
+pub(super) fn initial_addresses(command: &ClusterCommand) -> Vec<Address> {
     let arguments = command.arguments.as_slice();
     let arity = help::arity(&command.name, ToolRelease::ANY);
     if !arity.is_some_and(|arity| arity.allows(arguments.len())) {
@@ -231,14 +231,14 @@ pub(super) fn contacts(command: &ClusterCommand) -> Vec<Address> {
             arguments.iter().filter_map(|argument| split_address(argument)).collect()
         }
         "call" | "del-node" | "set-timeout" | "backup" => {
-            address_in(&arguments[..1]).into_iter().collect()
+            parse_address(&arguments[..1]).into_iter().collect()
         }
-        _ => address_in(arguments).into_iter().collect(),
+        _ => parse_address(arguments).into_iter().collect(),
     }
 }
 
 /// Parses an address given as `host:port` or as `host port`.
-fn address_in(arguments: &[String]) -> Option<Address> {
+fn parse_address(arguments: &[String]) -> Option<Address> {
     let address = match arguments {
         [single] => split_address(single),
         [host, port, ..] => Some(Address::new(host, atoi(port))),

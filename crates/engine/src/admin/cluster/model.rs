@@ -44,7 +44,7 @@ pub(super) struct MemberFlags {
 
 /// A migrating or importing slot, and the node at the other end of the migration.
 #[derive(Debug, Clone)]
-pub(super) struct HalfMovedSlot {
+pub(super) struct OpenSlotEntry {
     pub(super) slot: Slot,
     pub(super) other: NodeName,
 }
@@ -63,8 +63,8 @@ pub(super) struct ClusterMember {
     pub(super) slots: SlotSet,
     /// The number of slots at load time. It is not updated when slots move.
     pub(super) slot_count: i32,
-    pub(super) migrating: Vec<HalfMovedSlot>,
-    pub(super) importing: Vec<HalfMovedSlot>,
+    pub(super) migrating: Vec<OpenSlotEntry>,
+    pub(super) importing: Vec<OpenSlotEntry>,
     pub(super) replica_count: u32,
     /// Whether `create` has planned configuration that has not been sent to the node yet.
     pub(super) dirty: bool,
@@ -99,7 +99,7 @@ impl ClusterMember {
 
     /// Updates the node's slots from another node's listing, which has no information on open
     /// slots.
-    pub(super) fn apply_hearsay(&mut self, line: &NodesLine<'_>) {
+    pub(super) fn apply_peer_view(&mut self, line: &NodesLine<'_>) {
         self.apply_slots(line);
         self.migrating.clear();
         self.importing.clear();
@@ -133,7 +133,7 @@ impl ClusterMember {
             (None, None) => return,
         };
         if let Some(slot) = slot_number(atoi(parts.0)) {
-            list.push(HalfMovedSlot { slot, other: NodeName::new(parts.1) });
+            list.push(OpenSlotEntry { slot, other: NodeName::new(parts.1) });
         }
     }
 
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_printed_with_ranges_flags_and_replicas_3_5() {
+    fn describes_master_3_5() {
         let mut member = member(LINE);
         assert_eq!(
             member.describe(0),
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_is_printed_with_its_master_3_5() {
+    fn describes_replica_3_5() {
         let member = member("aa 127.0.0.1:7001@17001 myself,slave,nofailover bb 0 0 3 connected\n");
         assert_eq!(
             member.describe(0),
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_once_seen_are_never_cleared_3_2() {
+    fn flags_are_never_cleared_3_2() {
         let mut member = member("aa :0@0 slave,fail bb 0 0 3 disconnected\n");
         member.apply_identity(&nodes_lines(LINE).next().unwrap());
         assert!(member.flags.slave && member.flags.fail);
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_its_end_is_not_read_3_2() {
+    fn unterminated_line_is_ignored_3_2() {
         assert_eq!(nodes_lines("aa :0@0 master").count(), 0);
     }
 }

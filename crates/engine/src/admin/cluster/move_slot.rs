@@ -7,7 +7,7 @@ use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 use sim_store::slot::Slot;
 
-const REPORTS_REFUSALS: Since = Since::redis(7, 0);
+const REPORTS_MOVE_ERRORS: Since = Since::redis(7, 0);
 const ASSIGNS_TARGET_FIRST: Since = Since::redis(7, 0);
 
 #[derive(Debug, Clone, Copy)]
@@ -15,12 +15,12 @@ pub(super) struct SlotMove {
     pub(super) source: MemberIx,
     pub(super) target: MemberIx,
     pub(super) slot: Slot,
-    pub(super) manner: MovedBy,
+    pub(super) mode: MoveMode,
 }
 
 /// The subcommand that is moving a slot, which determines the output and the error handling.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum MovedBy {
+pub(super) enum MoveMode {
     /// Prints a dot per key. Errors from opening the slot are suppressed, and other errors are
     /// printed (cli §8.4).
     Reshard,
@@ -32,24 +32,24 @@ pub(super) enum MovedBy {
     FixKeysOnly,
 }
 
-impl MovedBy {
+impl MoveMode {
     pub(super) fn is_quiet(self) -> bool {
-        self == MovedBy::Rebalance
+        self == MoveMode::Rebalance
     }
 
     /// Returns true if error replies are passed back to the subcommand instead of being printed
     /// immediately.
-    fn keeps_refusals(self, release: ToolRelease) -> bool {
+    fn defers_errors(self, release: ToolRelease) -> bool {
         match self {
-            MovedBy::Reshard => true,
-            MovedBy::Rebalance => release.has(REPORTS_REFUSALS),
-            MovedBy::Fix | MovedBy::FixKeysOnly => false,
+            MoveMode::Reshard => true,
+            MoveMode::Rebalance => release.has(REPORTS_MOVE_ERRORS),
+            MoveMode::Fix | MoveMode::FixKeysOnly => false,
         }
     }
 }
 
 /// Errors that are ignored when the source is sent `SETSLOT NODE`.
-const HARMLESS: [&str; 4] = [
+const IGNORED_SOURCE_ERRORS: [&str; 4] = [
     "ERR Please use SETSLOT only with masters.",
     "ERR Please use SETSLOT only with primaries.",
     "UNBLOCKED",
@@ -61,24 +61,24 @@ type KeysReply = Vec<Vec<u8>>;
 impl<H: Host> Manager<'_, H> {
     /// Moves a slot and its keys. Errors are printed or suppressed to match redis-cli.
     pub(super) async fn move_slot(&mut self, step: SlotMove) -> Result<(), Stop> {
-        let SlotMove { source, target, slot, manner } = step;
-        self.refusal = None;
-        if !manner.is_quiet() {
+        let SlotMove { source, target, slot, mode } = step;
+        self.last_error = None;
+        if !mode.is_quiet() {
             let (from, to) = (&self[source].address, &self[target].address);
             let colon = if self.release.has(MOVES_SLOT_RANGES) { "" } else { ": " };
             let text = format!("Moving slot {slot} from {from} to {to}{colon}");
-            self.say(text);
+            self.print(text);
         }
-        if manner != MovedBy::FixKeysOnly {
+        if mode != MoveMode::FixKeysOnly {
             self.open_slot(target, "importing", source, step).await?;
             self.open_slot(source, "migrating", target, step).await?;
         }
         let moved = self.move_keys(step).await;
-        if !manner.is_quiet() {
-            self.say("\n");
+        if !mode.is_quiet() {
+            self.print("\n");
         }
         moved?;
-        if manner != MovedBy::FixKeysOnly {
+        if mode != MoveMode::FixKeysOnly {
             self.assign_slot(step).await?;
         }
         Ok(())
@@ -98,10 +98,10 @@ impl<H: Host> Manager<'_, H> {
         step: SlotMove,
     ) -> Result<(), Stop> {
         let reply = self.set_slot(node, step.slot, state, other).await;
-        if !step.manner.keeps_refusals(self.release) {
-            return self.accept(node, reply).map(drop);
+        if !step.mode.defers_errors(self.release) {
+            return self.check_reply(node, reply).map(drop);
         }
-        self.refusal = match reply {
+        self.last_error = match reply {
             None => Some("CLUSTER SETSLOT failed to run".to_owned()),
             Some(Reply::Error(error)) => Some(error),
             Some(_) => return Ok(()),
@@ -110,10 +110,10 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Prints the error from the last failed move. redis-cli 6.2.3 prints nothing here.
-    pub(super) fn say_refusal(&mut self, what: &str) {
-        if self.release.has(REPORTS_REFUSALS) {
-            let refusal = self.refusal.take().unwrap_or_else(|| "(null)".to_owned());
-            self.error(format_args!("{what}: {refusal}\n"));
+    pub(super) fn print_move_error(&mut self, prefix: &str) {
+        if self.release.has(REPORTS_MOVE_ERRORS) {
+            let error = self.last_error.take().unwrap_or_else(|| "(null)".to_owned());
+            self.error(format_args!("{prefix}: {error}\n"));
         }
     }
 
@@ -126,7 +126,7 @@ impl<H: Host> Manager<'_, H> {
         other: MemberIx,
     ) -> Option<Reply> {
         let name = self[other].name.to_string();
-        self.ask(node, args(["CLUSTER", "SETSLOT", &slot.to_string(), state, &name])).await
+        self.send(node, args(["CLUSTER", "SETSLOT", &slot.to_string(), state, &name])).await
     }
 
     /// Sends `CLUSTER SETSLOT`, and prints the error and fails if it is rejected.
@@ -138,7 +138,7 @@ impl<H: Host> Manager<'_, H> {
         other: MemberIx,
     ) -> Result<(), Stop> {
         let reply = self.set_slot(node, slot, state, other).await;
-        self.accept(node, reply).map(drop)
+        self.check_reply(node, reply).map(drop)
     }
 
     /// Assigns the slot to the target on every master, starting with the target and then the
@@ -147,17 +147,17 @@ impl<H: Host> Manager<'_, H> {
         if !self.release.has(ASSIGNS_TARGET_FIRST) {
             return self.assign_in_order(step).await;
         }
-        let SlotMove { source, target, manner, .. } = step;
+        let SlotMove { source, target, mode: manner, .. } = step;
         self.open_slot(target, "node", target, step).await?;
         // The source may have become a replica after losing its last slot. `fix` ignores any error
         // from the source.
-        let told = self.open_slot(source, "node", target, step).await;
-        if told.is_err() && manner.keeps_refusals(self.release) {
-            let refusal = self.refusal.as_deref().unwrap_or_default();
-            if !HARMLESS.iter().any(|harmless| refusal.starts_with(harmless)) {
+        let source_result = self.open_slot(source, "node", target, step).await;
+        if source_result.is_err() && manner.defers_errors(self.release) {
+            let error = self.last_error.as_deref().unwrap_or_default();
+            if !IGNORED_SOURCE_ERRORS.iter().any(|harmless| error.starts_with(harmless)) {
                 return Err(Stop::Failed);
             }
-            self.refusal = None;
+            self.last_error = None;
         }
         for node in self.masters().into_iter().filter(|node| ![source, target].contains(node)) {
             self.open_slot(node, "node", target, step).await?;
@@ -171,7 +171,7 @@ impl<H: Host> Manager<'_, H> {
         for node in self.masters() {
             match self.set_slot(node, step.slot, "node", step.target).await {
                 Some(Reply::Error(text)) => {
-                    if step.manner == MovedBy::Reshard {
+                    if step.mode == MoveMode::Reshard {
                         self.print_reply_error(node, &text);
                     }
                     return Err(Stop::Failed);
@@ -190,11 +190,11 @@ impl<H: Host> Manager<'_, H> {
             match self.migrate(step, &keys, false).await {
                 // The next request will detect the lost connection.
                 None => continue,
-                Some(Reply::Error(error)) => self.deal_with(step, &keys, error).await?,
+                Some(Reply::Error(error)) => self.handle_migrate_error(step, &keys, error).await?,
                 Some(_) => {}
             }
-            if !step.manner.is_quiet() {
-                self.say(".".repeat(keys.len()));
+            if !step.mode.is_quiet() {
+                self.print(".".repeat(keys.len()));
             }
         }
     }
@@ -202,12 +202,12 @@ impl<H: Host> Manager<'_, H> {
     async fn keys_to_move(&mut self, step: SlotMove) -> Result<Option<KeysReply>, Stop> {
         let count = self.options.pipeline.to_string();
         let command = args(["CLUSTER", "GETKEYSINSLOT", &step.slot.to_string(), &count]);
-        match self.ask(step.source, command).await {
+        match self.send(step.source, command).await {
             Some(Reply::Array(keys)) if keys.is_empty() => Ok(None),
             Some(Reply::Array(keys)) => Ok(Some(keys.into_iter().filter_map(key).collect())),
-            Some(Reply::Error(error)) if step.manner.keeps_refusals(self.release) => {
+            Some(Reply::Error(error)) if step.mode.defers_errors(self.release) => {
                 self.print_reply_error(step.source, &error);
-                self.refusal = Some(error);
+                self.last_error = Some(error);
                 Err(Stop::Failed)
             }
             _ => Err(Stop::Failed),
@@ -222,14 +222,14 @@ impl<H: Host> Manager<'_, H> {
         if replace {
             command.push(b"REPLACE".to_vec());
         }
-        command.extend(self.credentials.migrate_words());
+        command.extend(self.credentials.migrate_args());
         command.push(b"KEYS".to_vec());
         command.extend(keys.iter().cloned());
-        self.ask(step.source, command).await
+        self.send(step.source, command).await
     }
 
     /// Handles a failed `MIGRATE`, retrying it once if the error is recoverable (cli §8.3).
-    async fn deal_with(
+    async fn handle_migrate_error(
         &mut self,
         step: SlotMove,
         keys: &KeysReply,
@@ -258,9 +258,9 @@ impl<H: Host> Manager<'_, H> {
     }
 
     fn give_up(&mut self, source: MemberIx, error: &str) -> Result<(), Stop> {
-        self.say("\n");
+        self.print("\n");
         self.print_reply_error(source, error);
-        self.refusal = Some(error.to_owned());
+        self.last_error = Some(error.to_owned());
         Err(Stop::Failed)
     }
 
@@ -298,10 +298,10 @@ impl<H: Host> Manager<'_, H> {
         let mut command = args(["DEBUG", "DIGEST-VALUE"]);
         command.extend(keys.iter().cloned());
         // redis-cli queries both nodes before checking either reply.
-        let here = self.ask(step.source, command.clone()).await.ok_or(Stop::Failed)?;
-        let there = self.ask(step.target, command).await.ok_or(Stop::Failed)?;
-        let here = self.accept(step.source, Some(here));
-        let there = self.accept(step.target, Some(there));
+        let here = self.send(step.source, command.clone()).await.ok_or(Stop::Failed)?;
+        let target_reply = self.send(step.target, command).await.ok_or(Stop::Failed)?;
+        let here = self.check_reply(step.source, Some(here));
+        let there = self.check_reply(step.target, Some(target_reply));
         let (Reply::Array(here), Reply::Array(there)) = (here?, there?) else {
             return Err(Stop::Failed);
         };
@@ -315,7 +315,7 @@ impl<H: Host> Manager<'_, H> {
     /// Returns true if `node` maps the slot to one of the loaded nodes. An error reply is printed
     /// and counts as true.
     pub(super) async fn is_served(&mut self, node: MemberIx, slot: Slot) -> bool {
-        match self.ask(node, args(["CLUSTER", "SLOTS"])).await {
+        match self.send(node, args(["CLUSTER", "SLOTS"])).await {
             Some(Reply::Error(error)) => {
                 self.print_reply_error(node, &error);
                 true

@@ -6,7 +6,7 @@ use sim_store::slot::Slot;
 
 /// One entry in a reshard plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Planned {
+pub(super) struct PlannedMove {
     pub(super) source: MemberIx,
     pub(super) slot: Slot,
 }
@@ -15,7 +15,7 @@ impl<H> Manager<'_, H> {
     /// Selects `count` slots from the sources in proportion to their sizes. The largest source
     /// rounds up and the others round down, so the plan may have fewer than `count` slots but never
     /// more.
-    pub(super) fn plan(&self, sources: &[MemberIx], count: i32) -> Vec<Planned> {
+    pub(super) fn plan(&self, sources: &[MemberIx], count: i32) -> Vec<PlannedMove> {
         let mut sorted = sources.to_vec();
         sorted.sort_by_key(|&source| std::cmp::Reverse(self[source].slot_count));
         let total: i32 = sources.iter().map(|&source| self[source].slot_count).sum();
@@ -26,7 +26,7 @@ impl<H> Manager<'_, H> {
             let share = to_int(if index == 0 { share.ceil() } else { share.floor() });
             let left = usize::try_from(count).unwrap_or(0).saturating_sub(plan.len());
             let take = usize::try_from(share).unwrap_or(0).min(left);
-            plan.extend(member.slots.iter().take(take).map(|slot| Planned { source, slot }));
+            plan.extend(member.slots.iter().take(take).map(|slot| PlannedMove { source, slot }));
         }
         plan
     }

@@ -1,7 +1,7 @@
 //! The `rebalance` subcommand, which distributes slots across masters by weight (cli §10).
 
-use super::move_slot::{MovedBy, SlotMove};
-use super::plan::Planned;
+use super::move_slot::{MoveMode, SlotMove};
+use super::plan::PlannedMove;
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::cluster::check::succeeded;
 use crate::admin::numbers::{atof, to_int};
@@ -40,10 +40,10 @@ impl<H: Host> Manager<'_, H> {
             for &node in &sorted {
                 let line =
                     format!("{} balance is {} slots\n", self[node].address, self[node].balance);
-                self.say(line);
+                self.print(line);
             }
         }
-        self.flow(&sorted).await
+        self.move_surplus(&sorted).await
     }
 
     fn set_weights(&mut self) -> Result<(), Stop> {
@@ -56,7 +56,7 @@ impl<H: Host> Manager<'_, H> {
                 None => (word.as_str(), ""),
             };
             let Some(node) = self.by_abbreviated_name(name) else {
-                let master = self.words.master;
+                let master = self.terms.master;
                 return Err(self.fail(format_args!("*** No such {master} node {name}\n")));
             };
             self[node].weight = atof(weight) as f32;
@@ -118,15 +118,15 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Moves slots from the nodes with the largest surplus to the nodes with the largest deficit.
-    async fn flow(&mut self, sorted: &[MemberIx]) -> Result<(), Stop> {
-        let at_once = !self.options.simulate && self.moves_at_once().await;
+    async fn move_surplus(&mut self, sorted: &[MemberIx]) -> Result<(), Stop> {
+        let atomic = !self.options.simulate && self.supports_atomic_migration().await;
         let (mut to, mut from) = (0, sorted.len().saturating_sub(1));
         while to < from {
             let (target, source) = (sorted[to], sorted[from]);
             let count =
                 self[target].balance.wrapping_abs().min(self[source].balance.wrapping_abs());
             if count > 0 {
-                self.move_batch((source, target), count, at_once).await?;
+                self.move_batch((source, target), count, atomic).await?;
             }
             self[target].balance = self[target].balance.wrapping_add(count);
             self[source].balance = self[source].balance.wrapping_sub(count);
@@ -140,42 +140,42 @@ impl<H: Host> Manager<'_, H> {
         &mut self,
         (source, target): (MemberIx, MemberIx),
         count: i32,
-        at_once: bool,
+        atomic: bool,
     ) -> Result<(), Stop> {
         let (from, to) = (&self[source].address, &self[target].address);
         let line = format!("Moving {count} slots from {from} to {to}\n");
-        self.say(line);
+        self.print(line);
         let plan = self.plan(&[source], count);
         if self.release.has(MOVES_SLOT_RANGES) {
             if self.options.simulate {
-                self.say("#".repeat(count as usize) + "\n");
-            } else if self.apply_table(&plan, target, MovedBy::Rebalance).await? {
-                self.say("\n");
+                self.print("#".repeat(count as usize) + "\n");
+            } else if self.apply_table(&plan, target, MoveMode::Rebalance).await? {
+                self.print("\n");
             }
             return Ok(());
         }
         if plan.len() != count as usize {
             return Err(self.fail("*** Assertion failed: Reshard table != number of slots"));
         }
-        if at_once {
+        if atomic {
             let slots = plan.iter().map(|planned| planned.slot);
-            self.move_at_once((source, target), slots, true).await?;
+            self.migrate_atomically((source, target), slots, true).await?;
         }
-        for Planned { source, slot } in plan {
-            if at_once {
-                self.note_moved(SlotMove { source, target, slot, manner: MovedBy::Rebalance });
+        for PlannedMove { source, slot } in plan {
+            if atomic {
+                self.note_moved(SlotMove { source, target, slot, mode: MoveMode::Rebalance });
             } else if !self.options.simulate {
-                let step = SlotMove { source, target, slot, manner: MovedBy::Rebalance };
+                let step = SlotMove { source, target, slot, mode: MoveMode::Rebalance };
                 let outcome = self.move_slot(step).await;
                 if let Err(Stop::Failed) = outcome {
-                    self.say_refusal("*** clusterManagerMoveSlot");
+                    self.print_move_error("*** clusterManagerMoveSlot");
                 }
                 outcome?;
                 self.note_moved(step);
             }
-            self.say("#");
+            self.print("#");
         }
-        self.say("\n");
+        self.print("\n");
         Ok(())
     }
 }

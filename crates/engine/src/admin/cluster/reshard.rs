@@ -1,8 +1,8 @@
 //! The `reshard` subcommand, which builds a plan, asks for confirmation and moves the slots (cli
 //! §9).
 
-use super::move_slot::{MovedBy, SlotMove};
-use super::plan::Planned;
+use super::move_slot::{MoveMode, SlotMove};
+use super::plan::PlannedMove;
 use super::table::Batch;
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::numbers::atoi;
@@ -43,25 +43,25 @@ impl<H: Host> Manager<'_, H> {
         }
         let plan = self.show_plan(&sources, target, count);
         if !self.options.yes {
-            self.say("Do you want to proceed with the proposed reshard plan (yes/no)? ");
+            self.print("Do you want to proceed with the proposed reshard plan (yes/no)? ");
             if !self.read_yes().await {
                 return Err(Stop::Failed);
             }
         }
-        if self.moves_at_once().await {
-            return self.carry_out_at_once(&sources, target, &plan).await;
+        if self.supports_atomic_migration().await {
+            return self.execute_atomically(&sources, target, &plan).await;
         }
         if self.release.has(MOVES_SLOT_RANGES) {
             // valkey-cli exits with status 0 even if a move fails.
-            return self.apply_table(&plan, target, MovedBy::Reshard).await.map(drop);
+            return self.apply_table(&plan, target, MoveMode::Reshard).await.map(drop);
         }
-        for Planned { source, slot } in plan {
-            let step = SlotMove { source, target, slot, manner: MovedBy::Reshard };
+        for PlannedMove { source, slot } in plan {
+            let step = SlotMove { source, target, slot, mode: MoveMode::Reshard };
             let outcome = self.move_slot(step).await;
             if let Err(Stop::Failed) = outcome
-                && self.refusal.is_some()
+                && self.last_error.is_some()
             {
-                self.say_refusal("clusterManagerMoveSlot failed");
+                self.print_move_error("clusterManagerMoveSlot failed");
             }
             outcome?;
         }
@@ -69,11 +69,11 @@ impl<H: Host> Manager<'_, H> {
     }
 
     /// Executes the plan with one atomic migration task per source.
-    async fn carry_out_at_once(
+    async fn execute_atomically(
         &mut self,
         sources: &[MemberIx],
         target: MemberIx,
-        plan: &[Planned],
+        plan: &[PlannedMove],
     ) -> Result<(), Stop> {
         for &source in sources {
             let slots = plan.iter().filter(|planned| planned.source == source);
@@ -83,8 +83,8 @@ impl<H: Host> Manager<'_, H> {
             }
             let (count, from, to) = (slots.len(), &self[source].address, &self[target].address);
             let line = format!("Moving {count} slots from {from} to {to}\n");
-            self.say(line);
-            self.move_at_once((source, target), slots, false).await?;
+            self.print(line);
+            self.migrate_atomically((source, target), slots, false).await?;
         }
         Ok(())
     }
@@ -95,7 +95,7 @@ impl<H: Host> Manager<'_, H> {
         }
         loop {
             let question = format!("How many slots do you want to move (from 1 to {SLOTS})? ");
-            let count = atoi(&self.ask_text(&question, 6).await?);
+            let count = atoi(&self.prompt(&question, 6).await?);
             if (1..=i32::from(SLOTS)).contains(&count) {
                 return Ok(count);
             }
@@ -105,7 +105,7 @@ impl<H: Host> Manager<'_, H> {
     async fn ask_target(&mut self) -> Result<MemberIx, Stop> {
         let mut name = self.options.to.clone().unwrap_or_default();
         while name.is_empty() && self.options.to.is_none() {
-            name = self.ask_text("What is the receiving node ID? ", 255).await?;
+            name = self.prompt("What is the receiving node ID? ", 255).await?;
         }
         self.master_named(&name)
     }
@@ -115,7 +115,7 @@ impl<H: Host> Manager<'_, H> {
         match self.by_name(name) {
             Some(node) if !self[node].flags.slave => Ok(node),
             _ => {
-                let master = self.words.master;
+                let master = self.terms.master;
                 Err(self.fail(format_args!(
                     "*** The specified node ({name}) is not known or not a {master}, please retry.\n"
                 )))
@@ -137,10 +137,10 @@ impl<H: Host> Manager<'_, H> {
             }
             return Ok(sources);
         }
-        self.say(ASK_SOURCES);
+        self.print(ASK_SOURCES);
         loop {
             let question = format!("Source node #{}: ", sources.len() + 1);
-            let word = self.ask_text(&question, 255).await?;
+            let word = self.prompt(&question, 255).await?;
             if word == "done" {
                 return Ok(sources);
             }
@@ -170,7 +170,7 @@ impl<H: Host> Manager<'_, H> {
         sources
     }
 
-    fn show_plan(&mut self, sources: &[MemberIx], target: MemberIx, count: i32) -> Vec<Planned> {
+    fn show_plan(&mut self, sources: &[MemberIx], target: MemberIx, count: i32) -> Vec<PlannedMove> {
         let mut text = format!("\nReady to move {count} slots.\n  Source nodes:\n");
         for &source in sources {
             text += &format!("{}\n", self[source].describe(4));
@@ -183,13 +183,13 @@ impl<H: Host> Manager<'_, H> {
                 let name = &self[batch.source].name;
                 text += &format!("    Moving slot range {} from {name}\n", batch.ranges());
             }
-            self.say(text);
+            self.print(text);
             return plan;
         }
-        for Planned { source, slot } in &plan {
+        for PlannedMove { source, slot } in &plan {
             text += &format!("    Moving slot {slot} from {}\n", self[*source].name);
         }
-        self.say(text);
+        self.print(text);
         plan
     }
 }

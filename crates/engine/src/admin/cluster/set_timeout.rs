@@ -49,7 +49,7 @@ impl<H: Host> Manager<'_, H> {
     /// Sends a command and returns its error reply, if any. A lost connection yields an empty
     /// error.
     async fn try_command(&mut self, node: MemberIx, command: Args) -> Result<(), String> {
-        match self.ask(node, command).await {
+        match self.send(node, command).await {
             Some(Reply::Error(text)) => Err(text),
             Some(_) => Ok(()),
             None => Err(String::new()),

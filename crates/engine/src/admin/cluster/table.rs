@@ -2,14 +2,14 @@
 //! per slot. With `--cluster-use-atomic-slot-migration`, each source's slots move atomically.
 
 use super::load::text_of;
-use super::move_slot::{MovedBy, SlotMove};
-use super::plan::Planned;
+use super::move_slot::{MoveMode, SlotMove};
+use super::plan::PlannedMove;
 use super::{Host, Manager, MemberIx, Stop};
 use sim_store::resp::{Reply, args};
 use sim_store::slot::SlotSet;
 use sim_store::time::Span;
 
-const BETWEEN_LOOKS: Span = Span::millis(100);
+const POLL_INTERVAL: Span = Span::millis(100);
 
 /// The slots to move from one source.
 pub(super) struct Batch {
@@ -19,10 +19,10 @@ pub(super) struct Batch {
 
 impl Batch {
     /// Splits a plan into one batch per source.
-    pub(super) fn all(plan: &[Planned]) -> Vec<Batch> {
+    pub(super) fn all(plan: &[PlannedMove]) -> Vec<Batch> {
         // A source that is listed twice appears twice in the plan, with the same slots.
         let parts = plan.chunk_by(|one, next| one.source == next.source && one.slot < next.slot);
-        let batch = |part: &[Planned]| Batch {
+        let batch = |part: &[PlannedMove]| Batch {
             source: part[0].source,
             slots: part.iter().map(|planned| planned.slot).collect(),
         };
@@ -40,33 +40,33 @@ impl<H: Host> Manager<'_, H> {
     /// Moves the slots in a plan. Prints an error and returns false if a move fails.
     pub(super) async fn apply_table(
         &mut self,
-        plan: &[Planned],
+        plan: &[PlannedMove],
         target: MemberIx,
-        manner: MovedBy,
+        mode: MoveMode,
     ) -> Result<bool, Stop> {
         for batch in Batch::all(plan) {
             let source = batch.source;
-            let at_once = self.options.use_atomic_slot_migration;
-            if at_once && let Err(error) = self.export(&batch, target, manner).await {
+            let atomic = self.options.use_atomic_slot_migration;
+            if atomic && let Err(error) = self.export(&batch, target, mode).await {
                 self.error(format_args!("Atomic slot migration failed: {error}\n"));
                 return Ok(false);
             }
             for slot in batch.slots.iter() {
-                let step = SlotMove { source, target, slot, manner };
-                if !at_once {
+                let step = SlotMove { source, target, slot, mode };
+                if !atomic {
                     match self.move_slot(step).await {
                         Ok(()) => {}
                         Err(Stop::Failed) => {
-                            self.say_refusal("clusterManagerMoveSlot failed");
+                            self.print_move_error("clusterManagerMoveSlot failed");
                             return Ok(false);
                         }
                         Err(stop) => return Err(stop),
                     }
                 }
-                if manner == MovedBy::Rebalance {
+                if mode == MoveMode::Rebalance {
                     self.note_moved(step);
                 }
-                self.say("#");
+                self.print("#");
             }
         }
         Ok(true)
@@ -77,35 +77,35 @@ impl<H: Host> Manager<'_, H> {
         &mut self,
         batch: &Batch,
         target: MemberIx,
-        manner: MovedBy,
+        mode: MoveMode,
     ) -> Result<(), String> {
         let (source, ranges) = (batch.source, batch.ranges());
-        if !manner.is_quiet() {
+        if !mode.is_quiet() {
             let (from, to) = (&self[source].address, &self[target].address);
             let line =
                 format!("Moving slot range {ranges} from {from} to {to} via atomic slot migration");
-            self.say(line);
+            self.print(line);
         }
         let mut command = args(["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"]);
         let limits = batch.slots.runs().flat_map(|(first, last)| [first, last]);
         command.extend(args(limits.map(|slot| slot.to_string())));
         command.extend(args(["NODE", self[target].name.as_str()]));
-        match self.ask(source, command).await {
+        match self.send(source, command).await {
             None => return Err("CLUSTER MIGRATESLOTS failed to run".to_owned()),
             Some(Reply::Error(error)) => return Err(error),
             Some(_) => {}
         }
         while self.is_exporting(source, &ranges).await? {
-            if !manner.is_quiet() {
-                self.say(".");
+            if !mode.is_quiet() {
+                self.print(".");
             }
-            self.host.sleep(BETWEEN_LOOKS).await;
+            self.host.sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
     async fn is_exporting(&mut self, source: MemberIx, ranges: &str) -> Result<bool, String> {
-        let migrations = match self.ask(source, args(["CLUSTER", "GETSLOTMIGRATIONS"])).await {
+        let migrations = match self.send(source, args(["CLUSTER", "GETSLOTMIGRATIONS"])).await {
             None => return Err("CLUSTER GETSLOTMIGRATIONS failed to run".to_owned()),
             Some(Reply::Error(error)) => return Err(error),
             Some(Reply::Array(migrations)) => migrations,
@@ -113,13 +113,13 @@ impl<H: Host> Manager<'_, H> {
                 return Err("Expected array as reply to CLUSTER GETSLOTMIGRATIONS".to_owned());
             }
         };
-        let Some(mine) = migrations.iter().find(|its| field(its, "slot_ranges") == ranges) else {
+        let Some(migration) = migrations.iter().find(|entry| field(entry, "slot_ranges") == ranges) else {
             return Err("Slot migration not found in GETSLOTMIGRATIONS".to_owned());
         };
-        match field(mine, "state") {
+        match field(migration, "state") {
             "success" => Ok(false),
             "cancelled" => Err("Slot migration was cancelled".to_owned()),
-            "failed" => Err(field(mine, "message").to_owned()),
+            "failed" => Err(field(migration, "message").to_owned()),
             _ => Ok(true),
         }
     }

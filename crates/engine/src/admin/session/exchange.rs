@@ -1,6 +1,6 @@
 //! Connection handling and redirection for the plain client (cli §18.3, cli §18.5).
 
-use super::{HELP, If, SendResult, Session};
+use super::{HELP, ConnectMode, SendResult, Session};
 use crate::admin::host::{Address, Connection, ConnectionLoss, Host, Lost};
 use crate::admin::numbers::atoi;
 use crate::admin::options::Resp3;
@@ -23,10 +23,10 @@ impl<H: Host> Session<'_, H> {
         loop {
             self.redirected = false;
             if self.send(words, repeat).await? == SendResult::Failed {
-                self.connect(If::Forced).await;
+                self.connect(ConnectMode::Forced).await;
                 if self.send(words, repeat).await? == SendResult::Failed {
                     if let Some(connection) = self.connection {
-                        self.complain(format!("Error: {}\n", self.host.loss(connection)));
+                        self.eprint(format!("Error: {}\n", self.host.loss(connection)));
                     }
                     return Ok(SendResult::Failed);
                 }
@@ -34,14 +34,14 @@ impl<H: Host> Session<'_, H> {
             if !self.redirected {
                 return Ok(SendResult::Done);
             }
-            self.connect(If::Forced).await;
+            self.connect(ConnectMode::Forced).await;
         }
     }
 
     /// Opens and initialises a connection. Returns true on success.
-    pub(super) async fn connect(&mut self, condition: If) -> bool {
+    pub(super) async fn connect(&mut self, condition: ConnectMode) -> bool {
         if let Some(old) = self.connection {
-            if condition == If::Missing {
+            if condition == ConnectMode::IfMissing {
                 return true;
             }
             self.host.close(old);
@@ -52,12 +52,12 @@ impl<H: Host> Session<'_, H> {
         match self.open().await {
             Ok(connection) => {
                 self.connection = Some(connection);
-                self.introduce(connection).await.is_ok_and(|accepted| accepted)
+                self.init_connection(connection).await.is_ok_and(|accepted| accepted)
             }
             Err(message) => {
-                if condition == If::Forced {
-                    let server = self.release.words().server;
-                    self.complain(format!("Could not connect to {server} at {message}\n"));
+                if condition == ConnectMode::Forced {
+                    let server = self.release.terms().server;
+                    self.eprint(format!("Could not connect to {server} at {message}\n"));
                 }
                 false
             }
@@ -78,11 +78,11 @@ impl<H: Host> Session<'_, H> {
 
     /// Sends `AUTH`, `SELECT` and `HELLO` as needed. A failed `AUTH` only prints a warning, while a
     /// failed `SELECT` silently fails the connection.
-    async fn introduce(&mut self, connection: Connection) -> Result<bool, Lost> {
+    async fn init_connection(&mut self, connection: Connection) -> Result<bool, Lost> {
         if let Some(command) = self.options.credentials.auth_command()
             && let Reply::Error(_) = self.host.call(connection, command).await?
         {
-            self.complain("Warning: AUTH failed\n");
+            self.eprint("Warning: AUTH failed\n");
         }
         Ok(self.select(connection).await? && self.switch_to_resp3(connection).await?)
     }
@@ -94,7 +94,7 @@ impl<H: Host> Session<'_, H> {
         let reply = self.host.call(connection, args(["HELLO", "3"])).await?;
         if let Some(error) = reply.error() {
             if self.release.has(REPORTS_FAILED_HELLO) {
-                self.complain(format!("HELLO 3 failed: {error}\n"));
+                self.eprint(format!("HELLO 3 failed: {error}\n"));
             }
             return Ok(self.options.resp3 == Resp3::IfPossible);
         }
@@ -127,7 +127,7 @@ impl<H: Host> Session<'_, H> {
         while left != 0 {
             left -= i64::from(left > 0);
             let Some(connection) = self.connection else { return Ok(SendResult::Failed) };
-            if self.ask(connection, words).await? == SendResult::Failed {
+            if self.send_once(connection, words).await? == SendResult::Failed {
                 return Ok(SendResult::Failed);
             }
             self.note_state(&name, words).await;
@@ -142,24 +142,24 @@ impl<H: Host> Session<'_, H> {
     }
 
     /// Sends a command once and handles its reply.
-    async fn ask(&mut self, connection: Connection, words: &[Vec<u8>]) -> Result<SendResult, Stop> {
-        if std::mem::take(&mut self.asks) {
+    async fn send_once(&mut self, connection: Connection, words: &[Vec<u8>]) -> Result<SendResult, Stop> {
+        if std::mem::take(&mut self.send_asking) {
             // The reply to ASKING is ignored.
             let _ = self.host.call(connection, args(["ASKING"])).await;
         }
         let Ok(reply) = self.host.call_typed(connection, words.to_vec()).await else {
-            return self.lost(connection);
+            return self.handle_lost_connection(connection);
         };
         self.last_reply_was_error = reply.error().is_some();
         if let Some(error) = reply.error() {
-            let asks = self.release.has(FOLLOWS_ASK) && error.starts_with("ASK ");
-            if self.options.follow_redirections && (error.starts_with("MOVED") || asks) {
+            let is_ask = self.release.has(FOLLOWS_ASK) && error.starts_with("ASK ");
+            if self.options.follow_redirections && (error.starts_with("MOVED") || is_ask) {
                 self.redirect(error);
-                self.asks = asks;
+                self.send_asking = is_ask;
                 return Ok(SendResult::Done);
             }
             if !self.interactive && self.options.errors_set_exit_code {
-                self.complain(format!("{error}\n"));
+                self.eprint(format!("{error}\n"));
                 return Err(Stop::exit(1));
             }
         }
@@ -167,7 +167,7 @@ impl<H: Host> Session<'_, H> {
         Ok(SendResult::Done)
     }
 
-    fn lost(&mut self, connection: Connection) -> Result<SendResult, Stop> {
+    fn handle_lost_connection(&mut self, connection: Connection) -> Result<SendResult, Stop> {
         if self.shutting_down {
             self.host.close(connection);
             self.connection = None;
@@ -177,7 +177,7 @@ impl<H: Host> Session<'_, H> {
         if self.interactive && matches!(loss, ConnectionLoss::Closed | ConnectionLoss::Reset) {
             return Ok(SendResult::Failed);
         }
-        self.complain(format!("Error: {loss}\n"));
+        self.eprint(format!("Error: {loss}\n"));
         Err(Stop::exit(1))
     }
 
@@ -186,7 +186,7 @@ impl<H: Host> Session<'_, H> {
         let mut words = error.splitn(3, ' ').skip(1);
         let slot = atoi(words.next().unwrap_or_default());
         let (host, port) =
-            words.next().and_then(|place| place.rsplit_once(':')).unwrap_or_default();
+            words.next().and_then(|endpoint| endpoint.rsplit_once(':')).unwrap_or_default();
         self.address = Address::new(host, atoi(port));
         if self.interactive {
             let message = format!("-> Redirected to slot [{slot}] located at {}\n", self.address);

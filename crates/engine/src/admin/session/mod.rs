@@ -39,10 +39,10 @@ pub(super) async fn run<H: Host>(
 ) -> Result<(), Stop> {
     let mut session = Session::new(host, options);
     if options.command.is_empty() {
-        session.connect(If::Forced).await;
-        session.converse(shell).await
+        session.connect(ConnectMode::Forced).await;
+        session.run_repl(shell).await
     } else {
-        if !session.connect(If::Forced).await {
+        if !session.connect(ConnectMode::Forced).await {
             return Err(Stop::exit(1));
         }
         session.run_one_shot().await
@@ -64,7 +64,7 @@ struct Session<'a, H> {
     /// Whether the last reply was a redirection, so the command must be resent.
     redirected: bool,
     /// Whether to send `ASKING` before the next command.
-    asks: bool,
+    send_asking: bool,
     /// Whether `SHUTDOWN` was sent, in which case a lost connection is expected.
     shutting_down: bool,
     last_reply_was_error: bool,
@@ -72,9 +72,9 @@ struct Session<'a, H> {
 
 /// When to open a connection. Failures are only reported for forced attempts.
 #[derive(Clone, Copy, PartialEq)]
-enum If {
+enum ConnectMode {
     /// Connect only if there is no connection.
-    Missing,
+    IfMissing,
     /// Always connect, closing any existing connection first.
     Forced,
 }
@@ -90,7 +90,7 @@ impl<'a, H: Host> Session<'a, H> {
     fn new(host: &'a mut H, options: &'a ToolOptions) -> Session<'a, H> {
         Session {
             release: ToolRelease(host.release()),
-            asks: false,
+            send_asking: false,
             host,
             options,
             address: options.address.clone(),
@@ -108,7 +108,7 @@ impl<'a, H: Host> Session<'a, H> {
         self.host.print(Channel::Stdout, text.as_ref());
     }
 
-    fn complain(&mut self, text: impl AsRef<[u8]>) {
+    fn eprint(&mut self, text: impl AsRef<[u8]>) {
         self.host.print(Channel::Stderr, text.as_ref());
     }
 
@@ -142,9 +142,9 @@ impl<'a, H: Host> Session<'a, H> {
         }
     }
 
-    async fn converse(&mut self, shell: &Shell) -> Result<(), Stop> {
+    async fn run_repl(&mut self, shell: &Shell) -> Result<(), Stop> {
         // redis-cli fetches the command table for its hints and does not print the reply.
-        if self.connect(If::Missing).await
+        if self.connect(ConnectMode::IfMissing).await
             && let Some(connection) = self.connection
         {
             let _ = self.host.call(connection, args(["COMMAND"])).await;
@@ -157,7 +157,7 @@ impl<'a, H: Host> Session<'a, H> {
                 self.print(prompt);
             }
             match input.next_line(self.host).await {
-                Some(line) => self.obey(&line).await?,
+                Some(line) => self.execute_line(&line).await?,
                 None => return Ok(()),
             }
         }
@@ -168,7 +168,7 @@ impl<'a, H: Host> Session<'a, H> {
             return "not connected> ".to_owned();
         }
         let Address { host, port } = &self.address;
-        let place = match &self.options.socket {
+        let endpoint = match &self.options.socket {
             Some(path) => format!("redis {path}"),
             None if host.contains(':') => format!("[{host}]:{port}"),
             None => self.address.to_string(),
@@ -176,11 +176,11 @@ impl<'a, H: Host> Session<'a, H> {
         let database =
             if self.database == 0 { String::new() } else { format!("[{}]", self.database) };
         let transaction = if self.transaction.is_some() { "(TX)" } else { "" };
-        format!("{place}{database}{transaction}> ")
+        format!("{endpoint}{database}{transaction}> ")
     }
 
     /// Executes one line of REPL input.
-    async fn obey(&mut self, line: &[u8]) -> Result<(), Stop> {
+    async fn execute_line(&mut self, line: &[u8]) -> Result<(), Stop> {
         let Some(words) = split_args(line) else {
             self.print("Invalid argument(s)\n");
             return Ok(());
@@ -203,7 +203,7 @@ impl<'a, H: Host> Session<'a, H> {
             "connect" if words.len() == 3 => {
                 let text = |index: usize| String::from_utf8_lossy(&words[index]).into_owned();
                 self.address = Address::new(text(1), atoi(&text(2)));
-                self.connect(If::Forced).await;
+                self.connect(ConnectMode::Forced).await;
             }
             _ if first.starts_with(':') => self.set_preference(&words),
             _ => self.issue_timed(command, repeat).await?,

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_created_in_directories_that_exist() {
+    fn create_requires_existing_directory() {
         for path in ["x", "./x", "/x", "/tmp/x", "/tmp//x", "/var/../tmp/x", "../home/x", "../../x"]
         {
             assert_eq!(create(path), Ok(()), "{path}");
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn directories_are_found() {
+    fn listed_directories_exist() {
         assert!(DIRECTORIES.is_sorted());
         assert!(DIRECTORIES.iter().all(|directory| exists(directory)) && exists(WORKING_DIRECTORY));
     }

@@ -6,27 +6,27 @@
 
 use crate::admin::host::ConnectionLoss;
 use crate::network::Probe;
-use crate::network::kernel::{Resending, Segments, TimerWheel};
+use crate::network::kernel::{RetransmitSchedule, Segments, TimerWheel};
 use sim_store::time::{Span, Time};
 
 const IDLE: Span = Span::secs(15);
-const PAUSE: Span = Span::secs(5);
+const PROBE_INTERVAL: Span = Span::secs(5);
 const PROBES: u32 = 3;
 
 /// How long Linux retransmits unacknowledged data with the default `tcp_retries2` of 15.
-const RETRANSMITS_FOR: Span = Span::millis(924_600);
+const RETRANSMIT_TIMEOUT: Span = Span::millis(924_600);
 
 /// Returns the first retransmission time at or after `now` for data first sent at `sent`.
-fn sends_again(sent: Time, now: Time) -> Time {
+fn next_retransmission(sent: Time, now: Time) -> Time {
     let (wheel, segments) = (TimerWheel::default(), Segments::One);
-    Resending { wheel, back_off: true, segments }.next(sent, now)
+    RetransmitSchedule { wheel, back_off: true, segments }.next(sent, now)
 }
 
 /// The keepalive timer of one connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Keepalive {
     next: Time,
-    silence: KeepaliveState,
+    state: KeepaliveState,
     lost: Option<ConnectionLoss>,
 }
 
@@ -40,15 +40,15 @@ enum KeepaliveState {
 
 impl Keepalive {
     /// Returns the state of a connection that has just received data.
-    pub(super) fn heard(now: Time) -> Keepalive {
-        Keepalive { next: now + IDLE, silence: KeepaliveState::Probes(0), lost: None }
+    pub(super) fn after_receive(now: Time) -> Keepalive {
+        Keepalive { next: now + IDLE, state: KeepaliveState::Probes(0), lost: None }
     }
 
     /// Records outgoing data, starting the retransmission timer if it is not acknowledged.
     pub(super) fn sent(&mut self, now: Time, probe: Probe) {
         if probe != Probe::Answered && self.lost.is_none() {
-            self.silence = KeepaliveState::Request(now);
-            self.next = sends_again(now, now);
+            self.state = KeepaliveState::Request(now);
+            self.next = next_retransmission(now, now);
         }
     }
 
@@ -66,20 +66,20 @@ impl Keepalive {
     pub(super) fn probed(&mut self, now: Time, probe: Probe, awaits_reply: bool) {
         let timed_out =
             if awaits_reply { ConnectionLoss::NoReply } else { ConnectionLoss::TimedOut };
-        match (probe, self.silence) {
+        match (probe, self.state) {
             (Probe::Reset, _) => self.lost = Some(ConnectionLoss::Reset),
-            (Probe::Answered, _) => *self = Keepalive::heard(now),
+            (Probe::Answered, _) => *self = Keepalive::after_receive(now),
             (Probe::Unanswered, KeepaliveState::Probes(PROBES)) => self.lost = Some(timed_out),
             (Probe::Unanswered, KeepaliveState::Probes(count)) => {
-                self.silence = KeepaliveState::Probes(count + 1);
-                self.next = now + PAUSE;
+                self.state = KeepaliveState::Probes(count + 1);
+                self.next = now + PROBE_INTERVAL;
             }
             (Probe::Unanswered, KeepaliveState::Request(since)) => {
-                let gives_up_at = since + RETRANSMITS_FOR;
+                let gives_up_at = since + RETRANSMIT_TIMEOUT;
                 if now >= gives_up_at {
                     self.lost = Some(timed_out);
                 }
-                let next = sends_again(since, now + Span::micros(1));
+                let next = next_retransmission(since, now + Span::micros(1));
                 self.next = next.min(gives_up_at);
             }
         }
@@ -91,37 +91,37 @@ mod tests {
     use super::*;
 
     /// Returns when and how a connection is lost if the peer stops responding at `silent`.
-    fn given_up(mut watch: Keepalive, silent: Time) -> (Time, ConnectionLoss) {
+    fn run_until_lost(mut keepalive: Keepalive, silent: Time) -> (Time, ConnectionLoss) {
         loop {
-            let now = watch.next();
+            let now = keepalive.next();
             let probe = if now < silent { Probe::Answered } else { Probe::Unanswered };
-            watch.probed(now, probe, true);
-            if let Some(loss) = watch.lost() {
+            keepalive.probed(now, probe, true);
+            if let Some(loss) = keepalive.lost() {
                 return (now, loss);
             }
         }
     }
 
     #[test]
-    fn a_silent_connection_is_given_up_half_a_minute_after_the_last_word() {
-        let heard = Time::ZERO + Span::secs(7);
-        let end = (heard + Span::secs(30), ConnectionLoss::NoReply);
-        assert_eq!(given_up(Keepalive::heard(heard), heard + Span::millis(1)), end);
-        let end = (heard + Span::secs(60), ConnectionLoss::NoReply);
-        assert_eq!(given_up(Keepalive::heard(heard), heard + Span::secs(31)), end);
+    fn idle_connection_times_out_after_30_seconds() {
+        let received = Time::ZERO + Span::secs(7);
+        let end = (received + Span::secs(30), ConnectionLoss::NoReply);
+        assert_eq!(run_until_lost(Keepalive::after_receive(received), received + Span::millis(1)), end);
+        let end = (received + Span::secs(60), ConnectionLoss::NoReply);
+        assert_eq!(run_until_lost(Keepalive::after_receive(received), received + Span::secs(31)), end);
     }
 
     #[test]
-    fn what_is_never_acknowledged_is_sent_again_for_a_quarter_of_an_hour() {
-        let mut watch = Keepalive::heard(Time::ZERO);
+    fn unacknowledged_data_times_out_after_15_minutes() {
+        let mut watch = Keepalive::after_receive(Time::ZERO);
         watch.sent(Time::ZERO + Span::secs(1), Probe::Unanswered);
-        let end = Time::ZERO + Span::secs(1) + RETRANSMITS_FOR;
-        assert_eq!(given_up(watch, Time::ZERO), (end, ConnectionLoss::NoReply));
+        let end = Time::ZERO + Span::secs(1) + RETRANSMIT_TIMEOUT;
+        assert_eq!(run_until_lost(watch, Time::ZERO), (end, ConnectionLoss::NoReply));
     }
 
     #[test]
-    fn who_forgot_the_connection_resets_it_at_the_next_probe() {
-        let mut watch = Keepalive::heard(Time::ZERO);
+    fn probe_detects_reset_connection() {
+        let mut watch = Keepalive::after_receive(Time::ZERO);
         watch.probed(Time::ZERO + IDLE, Probe::Unanswered, false);
         assert_eq!(watch.next(), Time::ZERO + Span::secs(20));
         watch.probed(Time::ZERO + Span::secs(20), Probe::Reset, false);

@@ -4,11 +4,11 @@
 //! simulated machines. A [`Stage`](crate::stage::Stage) advances them together with the world and
 //! delivers their connection events.
 
-mod alone;
-mod desk;
+mod standalone;
+mod mailbox;
 mod directories;
 mod keepalive;
-mod sent;
+mod wire_trace;
 mod stdin;
 mod tool;
 
@@ -19,11 +19,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 
-use crate::admin::{Address, ExitCode, Shell, Stuck, contacts};
+use crate::admin::{Address, ExitCode, Shell, CliRunError, initial_addresses};
 use crate::network::{NodeNo, Site};
 pub use crate::world::ToolNo;
-use crate::world::{News, Program, World};
-pub use sent::SentRequest;
+use crate::world::{ClientNotification, Program, World};
+pub use wire_trace::SentRequest;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 use sim_store::rules::version::Release;
@@ -76,7 +76,7 @@ pub enum Status {
     /// The process was interrupted, or killed on reaching its request limit.
     Interrupted,
     /// The process reached behaviour that is not simulated.
-    Stuck(Stuck),
+    Stuck(CliRunError),
 }
 
 impl Status {
@@ -89,7 +89,7 @@ impl Status {
 
 /// The operation that a running tool is blocked on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Awaited {
+pub enum BlockedOn {
     /// Connecting to a server.
     Connection(Address),
     /// Waiting for the reply to a request.
@@ -107,14 +107,14 @@ pub struct Tools {
     started: usize,
     tools: BTreeMap<ToolNo, Tool>,
     /// The tools that are still running, in start order.
-    at_work: Vec<ToolNo>,
+    running: Vec<ToolNo>,
 }
 
 impl Tools {
     /// Creates an empty set. The seed drives redis-cli's random choices.
     #[must_use]
     pub fn new(seed: Seed) -> Tools {
-        Tools { seed, release: None, started: 0, tools: BTreeMap::new(), at_work: Vec::new() }
+        Tools { seed, release: None, started: 0, tools: BTreeMap::new(), running: Vec::new() }
     }
 
     /// Sets the release for new tools. By default, a tool matches the first server it connects to.
@@ -127,11 +127,11 @@ impl Tools {
     }
 
     /// Applies a function to a tool, and removes it from the running list if it has terminated.
-    fn touch(&mut self, no: ToolNo, what: impl FnOnce(&mut Tool)) {
+    fn update(&mut self, no: ToolNo, action: impl FnOnce(&mut Tool)) {
         let Some(tool) = self.tools.get_mut(&no) else { return };
-        what(tool);
-        if tool.is_over() {
-            self.at_work.retain(|&other| other != no);
+        action(tool);
+        if tool.has_terminated() {
+            self.running.retain(|&other| other != no);
         }
     }
 
@@ -149,10 +149,10 @@ impl Tools {
     ) -> ToolNo {
         let no = ToolNo(self.started);
         self.started += 1;
-        let release = self.release.unwrap_or_else(|| release_beside(world, &invocation.words));
+        let release = self.release.unwrap_or_else(|| default_release(world, &invocation.words));
         self.tools.insert(no, Tool::new(no, (self.seed, release), site, invocation));
-        self.at_work.push(no);
-        self.touch(no, |tool| tool.launch(world));
+        self.running.push(no);
+        self.update(no, |tool| tool.launch(world));
         no
     }
 
@@ -167,9 +167,9 @@ impl Tools {
         self.tool(tool).status()
     }
 
-    /// Calls `look` with all of a tool's terminal output so far.
-    pub fn printed<T>(&self, tool: ToolNo, look: impl FnOnce(&[Printed]) -> T) -> T {
-        look(&self.tool(tool).desk().printed)
+    /// Calls `inspect` with all of a tool's terminal output so far.
+    pub fn printed<T>(&self, tool: ToolNo, inspect: impl FnOnce(&[Printed]) -> T) -> T {
+        inspect(&self.tool(tool).mailbox().printed)
     }
 
     #[must_use]
@@ -185,75 +185,75 @@ impl Tools {
     /// Returns the operation that a tool is blocked on, or `None` if it is sleeping or has
     /// terminated.
     #[must_use]
-    pub fn awaited(&self, tool: ToolNo) -> Option<Awaited> {
-        self.tool(tool).awaited()
+    pub fn blocked_on(&self, tool: ToolNo) -> Option<BlockedOn> {
+        self.tool(tool).blocked_on()
     }
 
     #[must_use]
     pub fn files(&self, tool: ToolNo) -> BTreeMap<String, Vec<u8>> {
-        self.tool(tool).desk().files.clone()
+        self.tool(tool).mailbox().files.clone()
     }
 
     /// Writes a line to a tool's stdin.
     pub fn type_line<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo, line: &str) {
-        self.touch(tool, |tool| {
-            tool.desk().stdin.push_line(line);
+        self.update(tool, |tool| {
+            tool.mailbox().stdin.push_line(line);
             tool.advance(world);
         });
     }
 
     /// Closes a tool's stdin.
     pub fn end_input<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo) {
-        self.touch(tool, |tool| {
-            tool.desk().stdin.end();
+        self.update(tool, |tool| {
+            tool.mailbox().stdin.end();
             tool.advance(world);
         });
     }
 
     /// Kills a tool and closes its connections.
     pub fn interrupt<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo) {
-        self.touch(tool, |tool| tool.interrupt(world));
+        self.update(tool, |tool| tool.interrupt(world));
     }
 
     #[must_use]
-    pub fn are_at_work(&self) -> bool {
-        !self.at_work.is_empty()
+    pub fn any_running(&self) -> bool {
+        !self.running.is_empty()
     }
 
     /// Returns true if every running tool is waiting for a cluster to join.
     #[must_use]
-    pub(crate) fn only_await_joins(&self) -> bool {
-        self.at_work.iter().all(|&tool| self.awaited(tool) == Some(Awaited::Join))
+    pub(crate) fn all_waiting_for_join(&self) -> bool {
+        self.running.iter().all(|&tool| self.blocked_on(tool) == Some(BlockedOn::Join))
     }
 
     /// Returns the earliest time at which a tool's timer fires.
     #[must_use]
     pub fn next_wake(&self) -> Option<Time> {
-        self.at_work.iter().filter_map(|&tool| self.tool(tool).wakes_at()).min()
+        self.running.iter().filter_map(|&tool| self.tool(tool).wakes_at()).min()
     }
 
     /// Delivers a connection event to a tool, which handles it on the next [`Tools::advance`].
-    pub(crate) fn hear(&mut self, tool: ToolNo, news: News) {
+    pub(crate) fn deliver(&mut self, tool: ToolNo, event: ClientNotification) {
         if let Some(tool) = self.tools.get_mut(&tool) {
-            tool.hear(news);
+            tool.deliver(event);
         }
     }
 
     /// Resumes every tool that is ready, in start order.
     pub(crate) fn advance<P: Program>(&mut self, world: &mut World<P>) {
-        let Tools { tools, at_work, .. } = self;
+        let Tools { tools, running: at_work, .. } = self;
         at_work.retain(|no| {
             tools.get_mut(no).is_some_and(|tool| {
                 tool.advance(world);
-                !tool.is_over()
+                !tool.has_terminated()
             })
         });
     }
 }
 
 /// Returns the release of the first server that a tool connects to, falling back to node 0.
-fn release_beside<P: Program>(world: &World<P>, words: &[String]) -> Release {
-    let contact = contacts(words).first().and_then(|contact| resolve(contact).ok());
+fn default_release<P: Program>(world: &World<P>, words: &[String]) -> Release {
+    let contact = initial_addresses(words).first().and_then(|contact| resolve(contact).ok());
     let contact = contact.map(SocketAddr::from);
     let mut nodes = (0..world.node_count() as u32).map(NodeNo);
     let node = nodes.find(|node| contact == Some(world.address(*node))).unwrap_or(NodeNo(0));

@@ -25,7 +25,7 @@ enum InputKind {
 pub(super) struct InputPiece {
     pub(super) bytes: Vec<u8>,
     /// The bytes that the terminal echoes for this read.
-    pub(super) shown: Vec<u8>,
+    pub(super) echoed: Vec<u8>,
 }
 
 impl Stdin {
@@ -74,7 +74,7 @@ impl Stdin {
             return None;
         }
         let rest = source.split_off(limit.min(source.len()));
-        Some(InputPiece { bytes: std::mem::replace(source, rest), shown })
+        Some(InputPiece { bytes: std::mem::replace(source, rest), echoed: shown })
     }
 }
 
@@ -89,11 +89,11 @@ mod tests {
     use super::*;
 
     fn piece(bytes: &str, shown: &str) -> Option<InputPiece> {
-        Some(InputPiece { bytes: bytes.into(), shown: shown.into() })
+        Some(InputPiece { bytes: bytes.into(), echoed: shown.into() })
     }
 
     #[test]
-    fn a_terminal_gives_one_line_at_a_time_and_shows_it_once_2_9() {
+    fn terminal_reads_one_line_and_echoes_it_once_2_9() {
         let mut stdin = Stdin::new(true);
         assert_eq!(stdin.read(4, Echo::Plain), None);
         stdin.push_line("yesplease");
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pipe_gives_whatever_is_there_and_shows_nothing_2_9() {
+    fn pipe_reads_across_lines_without_echo_2_9() {
         let mut stdin = Stdin::new(false);
         stdin.push_line("no");
         stdin.push_line("");

@@ -8,22 +8,22 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU32;
 use std::rc::Rc;
 
-use super::desk::{Desk, DeskHost, Request, RequestFate};
+use super::mailbox::{ToolMailbox, MailboxHost, Request, ToolResponse};
 use super::keepalive::Keepalive;
 use super::stdin::Stdin;
-use super::{Awaited, Invocation, SentRequest, Status};
+use super::{BlockedOn, Invocation, SentRequest, Status};
 use crate::admin::cluster::JOINING;
 use crate::admin::executor::Task;
 use crate::admin::host::{Address, Connection, Echo, Lost};
-use crate::admin::{ExitCode, Stuck, run};
+use crate::admin::{ExitCode, CliRunError, run};
 use crate::network::Site;
-use crate::world::{ClientEvent, ClientNo, ClientOwner, News, Program, ToolNo, World};
+use crate::world::{ClientEvent, ClientNo, ClientOwner, ClientNotification, Program, ToolNo, World};
 use sim_store::rng::Seed;
 use sim_store::rules::version::Release;
 use sim_store::time::{EventId, Span, Time};
 
 /// The connect timeout, which is the sum of seven SYN timeouts that double from one second.
-const CONNECT_PATIENCE: Span = Span::secs(127);
+const CONNECT_TIMEOUT: Span = Span::secs(127);
 
 const NEVER: Time = Time(u64::MAX);
 
@@ -31,20 +31,20 @@ const NEVER: Time = Time(u64::MAX);
 pub(super) struct Tool {
     no: ToolNo,
     /// The process's future, or `None` once it has terminated.
-    task: Option<Task<'static, Result<ExitCode, Stuck>>>,
-    desk: Rc<RefCell<Desk>>,
+    task: Option<Task<'static, Result<ExitCode, CliRunError>>>,
+    mailbox: Rc<RefCell<ToolMailbox>>,
     waiting: Suspension,
     end: Option<Status>,
     /// The open connections. Each handle has the same number as the world's `ClientNo`.
     open: BTreeMap<Connection, OpenConnection>,
     /// Connection events that the process has not consumed yet.
-    unread: Vec<News>,
+    unread: Vec<ClientNotification>,
     /// A lower bound on the time of the next keepalive probe or retransmission.
     next_probe: Time,
     /// The number of commands sent so far.
     requests: u32,
     last_sent: Option<SentRequest>,
-    dies_after: Option<NonZeroU32>,
+    kill_after: Option<NonZeroU32>,
     site: Site,
     /// The event recorded as the cause of the tool's next action.
     reason: EventId,
@@ -54,7 +54,7 @@ pub(super) struct Tool {
 struct OpenConnection {
     client: ClientNo,
     to: Address,
-    watch: Keepalive,
+    keepalive: Keepalive,
 }
 
 /// The operation that a tool is suspended on.
@@ -66,7 +66,7 @@ enum Suspension {
     Connect(ClientNo, Address, Time),
     Reply(Connection, ClientNo),
     /// A reply on a connection that the kernel has dropped.
-    Nobody,
+    LostReply,
     Sleep(Time),
     Input(usize, Echo),
 }
@@ -87,12 +87,12 @@ impl Tool {
         let Invocation { words, shell, typed, dies_after } = invocation;
         let mut stdin = Stdin::new(shell.stdin_is_terminal);
         typed.iter().for_each(|line| stdin.push_line(line));
-        let desk = Rc::new(RefCell::new(Desk::new(seed, release, stdin)));
-        let mut host = DeskHost(Rc::clone(&desk));
+        let mailbox = Rc::new(RefCell::new(ToolMailbox::new(seed, release, stdin)));
+        let mut host = MailboxHost(Rc::clone(&mailbox));
         Tool {
             no,
             task: Some(Task::new(async move { run(&mut host, &shell, &words).await })),
-            desk,
+            mailbox,
             waiting: Suspension::Nothing,
             end: None,
             open: BTreeMap::new(),
@@ -100,27 +100,27 @@ impl Tool {
             next_probe: NEVER,
             requests: 0,
             last_sent: None,
-            dies_after,
+            kill_after: dies_after,
             site,
             reason: EventId::OUTSIDE,
         }
     }
 
-    pub(super) fn desk(&self) -> RefMut<'_, Desk> {
-        self.desk.borrow_mut()
+    pub(super) fn mailbox(&self) -> RefMut<'_, ToolMailbox> {
+        self.mailbox.borrow_mut()
     }
 
     pub(super) fn status(&self) -> Status {
         match (&self.end, &self.waiting) {
             (Some(end), _) => end.clone(),
             (None, Suspension::Input(..)) => {
-                Status::Asks { question: self.desk().unfinished_line() }
+                Status::Asks { question: self.mailbox().unfinished_line() }
             }
             (None, _) => Status::Running,
         }
     }
 
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn has_terminated(&self) -> bool {
         self.end.is_some()
     }
 
@@ -132,14 +132,14 @@ impl Tool {
         self.last_sent.as_ref()
     }
 
-    pub(super) fn awaited(&self) -> Option<Awaited> {
+    pub(super) fn blocked_on(&self) -> Option<BlockedOn> {
         if self.end.is_some() {
             return None;
         }
         Some(match &self.waiting {
-            _ if self.desk().is_behind(JOINING, ">>>") => Awaited::Join,
-            Suspension::Connect(_, to, _) => Awaited::Connection(to.clone()),
-            Suspension::Reply(..) => Awaited::Reply(self.last_sent.clone()?),
+            _ if self.mailbox().printed_without(JOINING, ">>>") => BlockedOn::Join,
+            Suspension::Connect(_, to, _) => BlockedOn::Connection(to.clone()),
+            Suspension::Reply(..) => BlockedOn::Reply(self.last_sent.clone()?),
             _ => return None,
         })
     }
@@ -157,13 +157,13 @@ impl Tool {
     pub(super) fn launch<P: Program>(&mut self, world: &mut World<P>) {
         world.react_to(self.reason);
         let answer = self.resume(world, None);
-        self.go_on(world, answer);
+        self.run_until_blocked(world, answer);
     }
 
     /// Queues a connection event for the process to consume.
-    pub(super) fn hear(&mut self, news: News) {
+    pub(super) fn deliver(&mut self, event: ClientNotification) {
         if self.end.is_none() {
-            self.unread.push(news);
+            self.unread.push(event);
         }
     }
 
@@ -173,7 +173,7 @@ impl Tool {
         if self.next_probe <= world.now() {
             self.probe(world);
         }
-        self.go_on(world, None);
+        self.run_until_blocked(world, None);
     }
 
     /// Sends the keepalive probes that are due, and drops the connections that have failed.
@@ -183,29 +183,29 @@ impl Tool {
             Suspension::Reply(connection, _) => Some(connection),
             _ => None,
         };
-        let Tool { desk, waiting, next_probe, open, .. } = self;
+        let Tool { mailbox: desk, waiting, next_probe, open, .. } = self;
         *next_probe = NEVER;
         open.retain(|&connection, open| {
-            if open.watch.next() <= now {
+            if open.keepalive.next() <= now {
                 let probe = world.client_probe(open.client);
-                open.watch.probed(now, probe, awaited == Some(connection));
+                open.keepalive.probed(now, probe, awaited == Some(connection));
             }
-            let Some(loss) = open.watch.lost() else {
-                *next_probe = (*next_probe).min(open.watch.next());
+            let Some(loss) = open.keepalive.lost() else {
+                *next_probe = (*next_probe).min(open.keepalive.next());
                 return true;
             };
-            world.client_give_up(open.client);
+            world.client_abort(open.client);
             desk.borrow_mut().losses.insert(connection, loss);
             if awaited == Some(connection) {
-                *waiting = Suspension::Nobody;
+                *waiting = Suspension::LostReply;
             }
             false
         });
     }
 
-    fn go_on<P: Program>(&mut self, world: &mut World<P>, mut ready: Option<RequestFate>) {
+    fn run_until_blocked<P: Program>(&mut self, world: &mut World<P>, mut ready: Option<ToolResponse>) {
         while self.end.is_none()
-            && let Some(answer) = ready.take().or_else(|| self.take_answer(world))
+            && let Some(answer) = ready.take().or_else(|| self.take_response(world))
         {
             ready = self.resume(world, Some(answer));
         }
@@ -213,32 +213,32 @@ impl Tool {
     }
 
     /// Returns the response to the pending request, if it is available.
-    fn take_answer<P: Program>(&mut self, world: &mut World<P>) -> Option<RequestFate> {
+    fn take_response<P: Program>(&mut self, world: &mut World<P>) -> Option<ToolResponse> {
         Some(match self.waiting {
             Suspension::Nothing => return None,
             Suspension::Connect(client, ref to, since) => {
                 let outcome = match read(&mut self.unread, client, world)? {
                     ClientEvent::Connected => {
                         let connection = Connection(client.0);
-                        let watch = Keepalive::heard(world.now());
+                        let watch = Keepalive::after_receive(world.now());
                         self.next_probe = self.next_probe.min(watch.next());
                         self.open
-                            .insert(connection, OpenConnection { client, to: to.clone(), watch });
+                            .insert(connection, OpenConnection { client, to: to.clone(), keepalive: watch });
                         Ok(connection)
                     }
-                    _ if world.now().since(since) >= CONNECT_PATIENCE => {
+                    _ if world.now().since(since) >= CONNECT_TIMEOUT => {
                         Err("Connection timed out")
                     }
                     _ => Err("Connection refused"),
                 };
-                RequestFate::Connected(outcome.map_err(str::to_owned))
+                ToolResponse::Connected(outcome.map_err(str::to_owned))
             }
             Suspension::Reply(connection, client) => {
                 let reply = loop {
                     match read(&mut self.unread, client, world)? {
-                        ClientEvent::Reply(reply) => break Some(RequestFate::Replied(Ok(reply))),
+                        ClientEvent::Reply(reply) => break Some(ToolResponse::Replied(Ok(reply))),
                         ClientEvent::Frame(frame) if frame.ends_command => {
-                            break Some(RequestFate::RepliedTyped(frame.reply));
+                            break Some(ToolResponse::RepliedTyped(frame.reply));
                         }
                         // Push messages are discarded.
                         ClientEvent::Frame(_) => {}
@@ -247,24 +247,24 @@ impl Tool {
                 };
                 match (reply, self.open.get_mut(&connection)) {
                     (Some(reply), Some(open)) => {
-                        open.watch = Keepalive::heard(world.now());
+                        open.keepalive = Keepalive::after_receive(world.now());
                         reply
                     }
                     _ => {
                         self.open.remove(&connection);
-                        RequestFate::Replied(Err(Lost))
+                        ToolResponse::Replied(Err(Lost))
                     }
                 }
             }
-            Suspension::Nobody => RequestFate::Replied(Err(Lost)),
+            Suspension::LostReply => ToolResponse::Replied(Err(Lost)),
             Suspension::Sleep(until) => {
                 if world.now() < until {
                     return None;
                 }
-                RequestFate::Woken
+                ToolResponse::Woken
             }
             Suspension::Input(limit, echo) => {
-                RequestFate::Read(self.desk().stdin.read(limit, echo)?)
+                ToolResponse::Read(self.mailbox().stdin.read(limit, echo)?)
             }
         })
     }
@@ -274,12 +274,12 @@ impl Tool {
     fn resume<P: Program>(
         &mut self,
         world: &mut World<P>,
-        answer: Option<RequestFate>,
-    ) -> Option<RequestFate> {
+        answer: Option<ToolResponse>,
+    ) -> Option<ToolResponse> {
         self.waiting = Suspension::Nothing;
-        self.desk().admit(world.now(), world.wall(), answer);
+        self.mailbox().prepare_resume(world.now(), world.wall(), answer);
         let outcome = self.task.as_mut()?.run();
-        let (closed, request) = self.desk().collect();
+        let (closed, request) = self.mailbox().collect();
         for connection in closed {
             if let Some(open) = self.open.remove(&connection) {
                 world.client_close(open.client);
@@ -294,7 +294,7 @@ impl Tool {
         None
     }
 
-    fn begin<P: Program>(&mut self, world: &mut World<P>, request: Request) -> Option<RequestFate> {
+    fn begin<P: Program>(&mut self, world: &mut World<P>, request: Request) -> Option<ToolResponse> {
         self.waiting = match request {
             Request::Connect(to) => match resolve(&to) {
                 Ok(address) => {
@@ -302,20 +302,20 @@ impl Tool {
                     let client = world.client_connect_from(self.site, address.into(), owner);
                     Suspension::Connect(client, to, world.now())
                 }
-                Err(error) => return Some(RequestFate::Connected(Err(error.to_owned()))),
+                Err(error) => return Some(ToolResponse::Connected(Err(error.to_owned()))),
             },
             Request::Call(connection, command) => {
                 let Some(open) = self.open.get_mut(&connection) else {
-                    return Some(RequestFate::Replied(Err(Lost)));
+                    return Some(ToolResponse::Replied(Err(Lost)));
                 };
                 let client = open.client;
                 self.last_sent =
                     Some(SentRequest { to: open.to.clone(), command: command.clone() });
                 self.requests += 1;
-                open.watch.sent(world.now(), world.client_probe(client));
-                self.next_probe = self.next_probe.min(open.watch.next());
+                open.keepalive.sent(world.now(), world.client_probe(client));
+                self.next_probe = self.next_probe.min(open.keepalive.next());
                 world.client_send(client, command);
-                if self.dies_after.is_some_and(|last| self.requests >= last.get()) {
+                if self.kill_after.is_some_and(|last| self.requests >= last.get()) {
                     self.interrupt(world);
                     return None;
                 }
@@ -350,13 +350,13 @@ impl Tool {
 
 /// Removes the oldest queued event for a client and records it as the cause of subsequent actions.
 fn read<P: Program>(
-    unread: &mut Vec<News>,
+    unread: &mut Vec<ClientNotification>,
     client: ClientNo,
     world: &mut World<P>,
 ) -> Option<ClientEvent> {
-    let news = unread.remove(unread.iter().position(|news| news.client == client)?);
-    world.react_to(news.during);
-    Some(news.event)
+    let notification = unread.remove(unread.iter().position(|notification| notification.client == client)?);
+    world.react_to(notification.during);
+    Some(notification.event)
 }
 
 /// Resolves an address, returning a `getaddrinfo` error message on failure. The only known host

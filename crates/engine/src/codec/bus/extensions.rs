@@ -1,18 +1,18 @@
 //! The ping extensions added in Redis 7.0: host names, the shard ID and forgotten nodes.
 //!
 //! Extensions follow the gossip section. A node advertises support for them with a flag in every
-//! packet (see [`takes_extensions`]).
+//! packet (see [`supports_extensions`]).
 
 use std::sync::Arc;
 
 use crate::codec::bus::{FieldReader, FieldWriter, NAME_BYTES, WireError};
-use sim_node::wire::section::{Extensions, GivenNames};
+use sim_node::wire::section::{Extensions, AnnouncedNames};
 use sim_store::id::{Ids, NodeId};
 
 /// The `CLUSTERMSG_FLAG0_EXT_DATA` bit, which advertises support for extensions.
-pub(super) const TAKES_EXTENSIONS: u8 = 4;
+pub(super) const SUPPORTS_EXTENSIONS: u8 = 4;
 /// The offset of `mflags[0]` in a packet.
-const FLAG_AT: usize = 2_253;
+const FLAG_OFFSET: usize = 2_253;
 /// The size of an extension header: the length, the type and two unused bytes.
 const HEAD_BYTES: usize = 8;
 
@@ -23,8 +23,8 @@ const SHARD: u16 = 3;
 
 /// Returns true if the sender of a packet supports extensions.
 #[must_use]
-pub fn takes_extensions(packet: &[u8]) -> bool {
-    packet.get(FLAG_AT).is_some_and(|flags| flags & TAKES_EXTENSIONS != 0)
+pub fn supports_extensions(packet: &[u8]) -> bool {
+    packet.get(FLAG_OFFSET).is_some_and(|flags| flags & SUPPORTS_EXTENSIONS != 0)
 }
 
 /// Encodes the extensions, returning their count and their bytes.
@@ -42,7 +42,7 @@ pub(super) fn write(extensions: &Extensions, ids: &Ids) -> (u16, Vec<u8>) {
         push(&mut out, FORGOTTEN, &[ids.id(node).to_string().as_bytes(), &seconds].concat());
     }
     if let Some(founder) = extensions.shard {
-        push(&mut out, SHARD, ids.id(founder).of_its_shard().to_string().as_bytes());
+        push(&mut out, SHARD, ids.id(founder).to_shard_id().to_string().as_bytes());
     }
     (out.0, out.1.0)
 }
@@ -66,7 +66,7 @@ pub(super) fn read(
     ids: &mut Ids,
 ) -> Result<Extensions, WireError> {
     let mut found = Extensions::default();
-    let mut names = GivenNames { host: String::new(), human: String::new() };
+    let mut names = AnnouncedNames { host: String::new(), human: String::new() };
     for _ in 0..count {
         let (length, kind, _unused) = (input.u32()? as usize, input.u16()?, input.u16()?);
         let length = length.checked_sub(HEAD_BYTES).ok_or(WireError::Malformed)?;
@@ -81,7 +81,7 @@ pub(super) fn read(
             }
             SHARD => {
                 let id = NodeId::from_argument(content.take(NAME_BYTES)?);
-                found.shard = Some(ids.intern(id.ok_or(WireError::Malformed)?.of_its_shard()));
+                found.shard = Some(ids.intern(id.ok_or(WireError::Malformed)?.to_shard_id()));
             }
             _ => {}
         }

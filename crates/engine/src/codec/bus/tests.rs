@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::{FORCE_ACK, WireError, decode, encode, encode_extended, length, takes_extensions};
+use super::{FORCE_ACK, WireError, decode, encode, encode_extended, length, supports_extensions};
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, Epoch, HEADER_BYTES, MessageType, Packet, PacketPool};
-use sim_node::wire::section::{Extensions, GivenNames, Gossip};
+use sim_node::wire::section::{Extensions, AnnouncedNames, Gossip};
 use sim_store::id::{Endpoint, Ids, NodeId};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
@@ -40,15 +40,15 @@ prop_compose! {
         bits in any::<[bool; 3]>(),
         flags in any::<u16>(),
         (slots, more) in (slots(), slots()),
-        told in prop::collection::vec((an_id(), an_endpoint(), any::<[u32; 2]>(), any::<u16>()), 0..5),
+        entries in prop::collection::vec((an_id(), an_endpoint(), any::<[u32; 2]>(), any::<u16>()), 0..5),
         texts in any::<[Vec<u8>; 2]>(),
     ) -> (Packet, Ids) {
         let mut ids = Ids::new();
         let sender = ids.intern(names[0]);
         let about = ids.intern(names[1]);
         let [current, config, offset, other] = numbers;
-        let chatty = matches!(kind, MessageType::Ping | MessageType::Pong | MessageType::Meet);
-        let gossip = told.into_iter().filter(|_| chatty).map(|(id, at, times, flags)| Gossip {
+        let has_gossip = matches!(kind, MessageType::Ping | MessageType::Pong | MessageType::Meet);
+        let gossip = entries.into_iter().filter(|_| has_gossip).map(|(id, at, times, flags)| Gossip {
             node: ids.intern(id),
             endpoint: ids.intern_endpoint(at),
             ping_sent: times[0],
@@ -88,7 +88,7 @@ prop_compose! {
 
 proptest! {
     #[test]
-    fn a_packet_survives_the_wire_4_2((packet, mut ids) in a_packet()) {
+    fn packet_round_trips_4_2((packet, mut ids) in a_packet()) {
         let bytes = encode(&packet, &ids);
         prop_assert_eq!(bytes.len(), packet.wire_bytes() as usize);
         let back = decode(&bytes, &mut ids).unwrap();
@@ -96,7 +96,7 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_make_the_decoder_fall_over(
+    fn decoding_corrupt_packets_never_panics(
         (packet, mut ids) in a_packet(),
         cut in any::<prop::sample::Index>(),
         wrong in any::<u8>(),
@@ -128,7 +128,7 @@ proptest! {
     }
 
     #[test]
-    fn a_stream_is_cut_where_its_packets_end((packet, ids) in a_packet(), cut in 0..2_256_usize) {
+    fn length_finds_packet_boundaries((packet, ids) in a_packet(), cut in 0..2_256_usize) {
         let bytes = encode(&packet, &ids);
         let stream = [&bytes[..], &bytes[..]].concat();
         prop_assert_eq!(length(&stream), Ok(Some(bytes.len())));
@@ -137,7 +137,7 @@ proptest! {
 }
 
 #[test]
-fn fields_stand_where_the_server_expects_them_4_2() {
+fn field_offsets_match_redis_4_2() {
     let mut ids = Ids::new();
     let sender = ids.intern("9f876cbd724438705f7a5ee8bfda9c4d7999aaba".parse().unwrap());
     let ip = Some("127.0.0.1".parse().unwrap());
@@ -159,12 +159,12 @@ fn fields_stand_where_the_server_expects_them_4_2() {
 }
 
 #[test]
-fn extensions_survive_the_wire() {
+fn extensions_round_trip() {
     let mut ids = Ids::new();
     let [sender, founder, forgotten] =
         ["a", "b", "c"].map(|digit| ids.intern(digit.repeat(40).parse().unwrap()));
     let mut packet = PacketPool::default().take(MessageType::Ping, sender);
-    let names = GivenNames { host: "a.example".to_owned(), human: String::new() };
+    let names = AnnouncedNames { host: "a.example".to_owned(), human: String::new() };
     packet.gossip.extensions = Extensions {
         shard: Some(founder),
         forgotten: vec![(forgotten, 60)],
@@ -172,7 +172,7 @@ fn extensions_survive_the_wire() {
     };
     let plain = encode(&packet, &ids);
     assert_eq!(plain.len(), packet.wire_bytes() as usize, "plain encoding should omit extensions");
-    assert!(takes_extensions(&plain));
+    assert!(supports_extensions(&plain));
     let bytes = encode_extended(&packet, &ids);
     assert_eq!(&bytes[2_214..2_216], &3_u16.to_be_bytes());
     // The header, a nine-byte host name and its NUL are padded to 24 bytes.
@@ -184,7 +184,7 @@ fn extensions_survive_the_wire() {
 }
 
 #[test]
-fn what_is_not_a_bus_packet_closes_the_link_3_6() {
+fn bad_prefix_is_a_signature_error_3_6() {
     let mut ids = Ids::new();
     assert_eq!(decode(b"GET / HTTP/1.1\r\n", &mut ids).err(), Some(WireError::Signature));
     assert_eq!(decode(b"RCmb\0\0\x08\xcf", &mut ids).err(), Some(WireError::Signature));

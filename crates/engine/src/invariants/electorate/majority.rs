@@ -13,39 +13,39 @@ use sim_store::time::Time;
 impl Electorate {
     /// Whether more than half of the masters in the cluster of a node are such: of those that there are now, or of
     /// those that all nodes can know.
-    pub(crate) fn are_most(
+    pub(crate) fn is_majority(
         &self,
         view: &View,
         node: NodeNo,
-        is_such: impl Fn(NodeIx) -> bool,
+        predicate: impl Fn(NodeIx) -> bool,
     ) -> bool {
-        let are_most = |masters| self.are_most_of(masters, view, node, &is_such);
-        are_most(&self.present) || self.present != self.settled && are_most(&self.settled)
+        let is_majority = |masters| self.is_majority_of(masters, view, node, &predicate);
+        is_majority(&self.current) || self.current != self.settled && is_majority(&self.settled)
     }
 
     /// Whether a node has to find more than half of the masters such: of those that there are now, or of those that all nodes can
     /// know, if it has heard of no others.
-    pub(crate) fn are_most_for(
+    pub(crate) fn is_majority_for(
         &self,
         view: &View,
         node: NodeNo,
-        is_such: impl Fn(NodeIx) -> bool,
+        predicate: impl Fn(NodeIx) -> bool,
     ) -> bool {
-        let mut new = self.present.iter().filter(|master| !self.settled.contains(master));
+        let mut new = self.current.iter().filter(|master| !self.settled.contains(master));
         match new.any(|&master| view.node(node).owns_slots(master)) {
-            true => self.will_be_most(view, node, is_such),
-            false => self.are_most(view, node, is_such),
+            true => self.is_current_majority(view, node, predicate),
+            false => self.is_majority(view, node, predicate),
         }
     }
 
     /// Whether more than half of the masters that there are now are such. All nodes count these sooner or later.
-    pub(crate) fn will_be_most(
+    pub(crate) fn is_current_majority(
         &self,
         view: &View,
         node: NodeNo,
-        is_such: impl Fn(NodeIx) -> bool,
+        predicate: impl Fn(NodeIx) -> bool,
     ) -> bool {
-        self.are_most_of(&self.present, view, node, is_such)
+        self.is_majority_of(&self.current, view, node, predicate)
     }
 
     /// The masters with slots in the cluster of a node.
@@ -54,7 +54,7 @@ impl Electorate {
         view: &'a View,
         node: NodeNo,
     ) -> impl Iterator<Item = NodeIx> + use<'a> {
-        self.present.iter().copied().filter(move |&master| self.is_member(view, node, master))
+        self.current.iter().copied().filter(move |&master| self.is_member(view, node, master))
     }
 
     /// Whether a master owns slots of which not all nodes can know yet.
@@ -68,35 +68,35 @@ impl Electorate {
     /// has given all its slots to other ones does not count for the nodes that know it, though a part of the network may
     /// be cut off and not know. Nor does one that has got its slots right before its end for a node that has not heard of them:
     /// only their owner tells of them (§5.8).
-    pub(crate) fn were_most(
+    pub(crate) fn was_majority(
         &self,
         view: &View,
         node: NodeNo,
         since: Time,
-        some: &[NodeIx],
+        nodes: &[NodeIx],
     ) -> bool {
         let was_master = |name| {
             let own = self.stepped_down.get(&name).copied();
-            self.ceased(name).is_some_and(|ceased| ceased.max(own.unwrap_or(ceased)) >= since)
+            self.lost_last_slot(name).is_some_and(|ceased| ceased.max(own.unwrap_or(ceased)) >= since)
         };
-        let were_most = |masters: &MasterNames| {
+        let was_majority = |masters: &MasterNames| {
             let all = masters.iter().filter(|&&master| self.is_member(view, node, master)).count();
             let is_replaced = |name: &NodeIx| {
-                let old = self.told_to_take_over.get(name);
-                old.is_some_and(|old| masters.contains(old) && !some.contains(old))
+                let old = self.takeovers.get(name);
+                old.is_some_and(|old| masters.contains(old) && !nodes.contains(old))
             };
             let is_unaware = |name: &NodeIx| {
-                let mut heirs = self.unaware.range((*name, NodeIx(0))..=(*name, NodeIx(u32::MAX)));
-                heirs.any(|((_, heir), &until)| {
+                let mut successors = self.unaware.range((*name, NodeIx(0))..=(*name, NodeIx(u32::MAX)));
+                successors.any(|((_, successor), &until)| {
                     // One that has died may not have told any node, and the shard has no other vote.
-                    let is_dead = view.named(*heir).is_none_or(|heir| !view.node(heir).answers());
-                    (self.now <= until || is_dead) && masters.contains(heir) && !some.contains(heir)
+                    let is_dead = view.named(*successor).is_none_or(|successor| !view.node(successor).is_responsive());
+                    (self.now <= until || is_dead) && masters.contains(successor) && !nodes.contains(successor)
                 })
             };
             // Of two with the same slots and epoch each node keeps to the one that it has heard of first (§5.8.3).
             let is_tied = |name: &NodeIx| {
                 let same = self.claims.get(name);
-                let mut others = masters.iter().filter(|master| !some.contains(master));
+                let mut others = masters.iter().filter(|master| !nodes.contains(master));
                 same.is_some() && others.any(|master| self.claims.get(master) == same)
             };
             let counts = |name: &&NodeIx| {
@@ -106,76 +106,76 @@ impl Electorate {
                     || is_replaced(name)
                     || is_unaware(name)
             };
-            some.iter().filter(counts).count() >= majority(all)
+            nodes.iter().filter(counts).count() >= majority(all)
         };
-        were_most(&self.present)
-            || were_most(&self.settled)
-            || were_most(&self.settled_for(view.node(node)))
-            || !self.brief.is_empty() && {
-                let its = view.node(node);
-                let is_heard =
-                    |name: &&NodeIx| !self.brief.contains(*name) || its.owns_slots(**name);
-                were_most(&self.settled.iter().filter(is_heard).copied().collect())
+        was_majority(&self.current)
+            || was_majority(&self.settled)
+            || was_majority(&self.settled_for(view.node(node)))
+            || !self.died_early.is_empty() && {
+                let node_view = view.node(node);
+                let is_known =
+                    |name: &&NodeIx| !self.died_early.contains(*name) || node_view.owns_slots(**name);
+                was_majority(&self.settled.iter().filter(is_known).copied().collect())
             }
     }
 
     /// The masters that all nodes can know, without those that have given all their slots to others of them, as far as a node
     /// knows that. So a majority stays one, and no minority becomes one. That a master has lost such slots since, the node
     /// need not know.
-    pub(super) fn settled_for(&self, its: &NodeView) -> MasterNames {
+    pub(super) fn settled_for(&self, node_view: &NodeView) -> MasterNames {
         // One that has just won has the slots of the master whose place it takes, and has not said so yet.
-        let has_heir = |name: &NodeIx| {
-            let mut heirs = self.unaware.range((*name, NodeIx(0))..=(*name, NodeIx(u32::MAX)));
-            heirs.any(|((_, heir), _)| self.settled.contains(heir))
+        let has_successor = |name: &NodeIx| {
+            let mut successors = self.unaware.range((*name, NodeIx(0))..=(*name, NodeIx(u32::MAX)));
+            successors.any(|((_, successor), _)| self.settled.contains(successor))
         };
         let claims = self.claims.iter();
-        let claims = claims.filter(|(name, _)| self.settled.contains(name) || has_heir(name));
+        let claims = claims.filter(|(name, _)| self.settled.contains(name) || has_successor(name));
         let mut taken: Vec<(Slot, Slot)> =
             claims.flat_map(|(_, claim)| claim.slots.iter().copied()).collect();
-        let known = its.slots().runs().iter().filter(|run| self.settled.contains(&run.owner));
+        let known = node_view.slots().runs().iter().filter(|run| self.settled.contains(&run.owner));
         taken.extend(known.map(|run| (run.first, run.last)));
         taken.sort_unstable();
         let has_left = |master: &NodeIx| {
-            let own = self.given_up.get(master).filter(|_| !self.claims.contains_key(master));
+            let own = self.last_claimed.get(master).filter(|_| !self.claims.contains_key(master));
             own.is_some_and(|own| own.iter().all(|&run| is_covered(run, &taken)))
-                && !its.owns_slots(*master)
+                && !node_view.owns_slots(*master)
         };
         self.settled.iter().copied().filter(|master| !has_left(master)).collect()
     }
 
     /// The fewest masters that a node may count.
-    pub(crate) fn fewest(&self, view: &View, node: NodeNo) -> usize {
+    pub(crate) fn min_size(&self, view: &View, node: NodeNo) -> usize {
         let count = |masters: &MasterNames| {
             masters.iter().filter(|&&master| self.is_member(view, node, master)).count()
         };
-        count(&self.present).min(count(&self.settled))
+        count(&self.current).min(count(&self.settled))
     }
 
     /// Whether more than half of these masters are such, as far as they are in the cluster of a node.
-    fn are_most_of(
+    fn is_majority_of(
         &self,
         masters: &MasterNames,
         view: &View,
         node: NodeNo,
-        is_such: impl Fn(NodeIx) -> bool,
+        predicate: impl Fn(NodeIx) -> bool,
     ) -> bool {
-        let its = masters.iter().filter(|&&master| self.is_member(view, node, master));
-        let (such, all) =
-            its.fold((0, 0), |(such, all), &master| (such + usize::from(is_such(master)), all + 1));
-        such >= majority(all)
+        let members = masters.iter().filter(|&&master| self.is_member(view, node, master));
+        let (matching, all) =
+            members.fold((0, 0), |(matching, all), &master| (matching + usize::from(predicate(master)), all + 1));
+        matching >= majority(all)
     }
 
     /// Whether a master belongs to the cluster of a node: it is itself a member, or, if it is dead, a master that is one holds it for
     /// an owner of slots, or the master whose place it has taken unheard. That it was forgotten by one node alone changes nothing.
     fn is_member(&self, view: &View, node: NodeNo, master: NodeIx) -> bool {
-        let its = view.node(node);
-        if its.name() == Some(master) {
+        let node_view = view.node(node);
+        if node_view.name() == Some(master) {
             return true;
         }
-        let answers = view.named(master).is_some_and(|node| view.node(node).answers());
+        let answers = view.named(master).is_some_and(|node| view.node(node).is_responsive());
         let replaced = || {
             let own =
-                self.unaware.keys().filter(|&&(old, heir)| heir == master && !self.owns_slots(old));
+                self.unaware.keys().filter(|&&(old, successor)| successor == master && !self.owns_slots(old));
             own.map(|&(old, _)| old)
         };
         let is_held = |by: &NodeView| match answers {
@@ -185,7 +185,7 @@ impl Electorate {
                     && (by.owns_slots(master) || replaced().any(|old| by.owns_slots(old)))
             }
         };
-        let mut others = its.known().filter_map(|other| view.named(other)).map(|no| view.node(no));
-        is_held(its) || others.any(|other| other.answers() && is_held(other))
+        let mut others = node_view.known().filter_map(|other| view.named(other)).map(|no| view.node(no));
+        is_held(node_view) || others.any(|other| other.is_responsive() && is_held(other))
     }
 }

@@ -1,10 +1,10 @@
 //! Which acknowledged writes may be lost, and by what.
 
 use super::*;
-use crate::invariants::tale::Tale;
+use crate::invariants::mock_cluster::MockCluster;
 
 #[test]
-fn a_replica_that_leaves_its_master_was_never_connected_to_the_next_one() {
+fn same_instant_phase_is_replaced() {
     let phase = |since, master, is_linked| {
         let (since, master) = (Time(since), Some(NodeIx(master)));
         Phase { since, master, is_linked }
@@ -17,9 +17,9 @@ fn a_replica_that_leaves_its_master_was_never_connected_to_the_next_one() {
 }
 
 #[test]
-fn a_failover_in_good_order_loses_nothing() {
-    let (at, heir, master) = (Time(7), NodeNo(3), NodeNo(0));
-    let cause = Cause::Failover { heir, master: Some(master), epoch: 4 };
+fn coordinated_failover_loses_no_writes() {
+    let (at, successor, master) = (Time(7), NodeNo(3), NodeNo(0));
+    let cause = Cause::Failover { heir: successor, master: Some(master), epoch: 4 };
     let event = Event { at, cause, lost: 1 };
     let key = String::from("key");
     let loss = Loss { key, value: 1, acknowledged: Some((Time(5), master)), event: 0 };
@@ -30,11 +30,11 @@ fn a_failover_in_good_order_loses_nothing() {
         let replaced = NodeIx(0);
         let promotion = Promotion {
             at,
-            heir,
+            successor,
             over,
             replaced,
-            by: Mandate::Nobody,
-            is_agreed,
+            by: PromotionBasis::Nobody,
+            is_coordinated: is_agreed,
             is_elected: true,
         };
         let promotions = vec![promotion];
@@ -42,7 +42,7 @@ fn a_failover_in_good_order_loses_nothing() {
         let writes = Writes { promotions, starts, ..Writes::default() };
         let mut report = Report::default();
         writes.manual_failovers_lose_nothing(&[event], std::slice::from_ref(&loss), &mut report);
-        let ways: Vec<&str> = report.breaches().map(|breach| breach.id()).collect();
+        let ways: Vec<&str> = report.violations().map(|violation| violation.id()).collect();
         let expected = ["new-master-lacks-writes"];
         assert_eq!(ways, expected[..usize::from(is_broken)]);
     }
@@ -61,7 +61,7 @@ fn a_replica_that_is_cut_off_does_not_get_the_slots_that_its_master_imports() {
     let acknowledged = Some((at(1), NodeNo(0)));
     let loss = Loss { key: String::from("key"), value: 1, acknowledged, event: 0 };
     let names = [0, 1].map(|node| (NodeNo(node), vec![(Time::ZERO, NodeIx(node))]));
-    for (second, trouble, has_it) in [
+    for (second, disturbance, has_it) in [
         (phase(3, 1, true), None, true),
         (phase(3, 1, false), None, false),
         // What was sent during a cut is still under way.
@@ -72,16 +72,16 @@ fn a_replica_that_is_cut_off_does_not_get_the_slots_that_its_master_imports() {
         let writes = Writes {
             phases: replicas.into(),
             names: names.clone().into(),
-            troubles: Vec::from_iter(trouble),
+            disturbances: Vec::from_iter(disturbance),
             ..Writes::default()
         };
-        let promise = writes.broken_promise(Span::secs(2), &loss, &event);
-        assert_eq!(promise.is_some(), has_it, "{promise:?}");
+        let violation = writes.violation_reason(Span::secs(2), &loss, &event);
+        assert_eq!(violation.is_some(), has_it, "{violation:?}");
     }
 }
 
 #[test]
-fn a_node_that_has_not_heard_of_the_new_master_does_not_get_its_writes() {
+fn node_unaware_of_new_master_lacks_its_writes() {
     // Node 4 has taken over from node 0, which has followed it since. Node 3 has followed node 0, or was the master itself
     // before node 0, and stands still.
     let at = |seconds| Time::ZERO + Span::secs(seconds);
@@ -90,15 +90,15 @@ fn a_node_that_has_not_heard_of_the_new_master_does_not_get_its_writes() {
         master: master.map(NodeIx),
         is_linked,
     };
-    let promotion = |over, heir| {
-        let (replaced, over, heir) = (NodeIx(over), Some(NodeNo(over)), NodeNo(heir));
+    let promotion = |over, successor| {
+        let (replaced, over, successor) = (NodeIx(over), Some(NodeNo(over)), NodeNo(successor));
         Promotion {
             at: at(2),
-            heir,
+            successor,
             over,
             replaced,
-            by: Mandate::Nobody,
-            is_agreed: true,
+            by: PromotionBasis::Nobody,
+            is_coordinated: true,
             is_elected: true,
         }
     };
@@ -126,13 +126,13 @@ fn a_node_that_has_not_heard_of_the_new_master_does_not_get_its_writes() {
             ends,
             ..Writes::default()
         };
-        let heir = (NodeNo(4), NodeIx(4));
-        assert_eq!(writes.was_replicated(heir, at(5), at(9)), is_replicated);
+        let successor = (NodeNo(4), NodeIx(4));
+        assert_eq!(writes.was_replicated(successor, at(5), at(9)), is_replicated);
     }
 }
 
 #[test]
-fn a_master_does_not_answer_for_a_replica_that_was_told_to_drop_its_data() {
+fn loss_is_exempt_if_replica_was_repointed() {
     // Node 0 comes back empty at 5. Its replica follows it again at 7, and is told to follow another master then or now.
     let at = |seconds| Time::ZERO + Span::secs(seconds);
     let phase = |since, master, is_linked| Phase {
@@ -140,7 +140,7 @@ fn a_master_does_not_answer_for_a_replica_that_was_told_to_drop_its_data() {
         master: Some(NodeIx(master)),
         is_linked,
     };
-    for (told, follows, is_broken) in [
+    for (commanded_at, follows, is_broken) in [
         (Some(6), Some(phase(7, 1, true)), false),
         (Some(8), Some(phase(7, 0, true)), true),
         (None, Some(phase(7, 0, true)), true),
@@ -148,48 +148,48 @@ fn a_master_does_not_answer_for_a_replica_that_was_told_to_drop_its_data() {
     ] {
         let phases = [phase(0, 0, true), phase(4, 0, false)].into_iter().chain(follows);
         let phases = phases.collect();
-        let told = told.map(|told| (at(told), NodeNo(3)));
+        let commanded_at = commanded_at.map(|commanded_at| (at(commanded_at), NodeNo(3)));
         let writes = Writes {
             phases: [(NodeNo(3), phases)].into(),
             names: [0, 3].map(|node| (NodeNo(node), vec![(at(0), NodeIx(node))])).into(),
-            ends: [(at(4), NodeNo(0))].into_iter().chain(told).collect(),
+            ends: [(at(4), NodeNo(0))].into_iter().chain(commanded_at).collect(),
             ..Writes::default()
         };
         let (key, acknowledged) = (String::from("key"), Some((at(1), NodeNo(0))));
         let loss = Loss { key, value: 1, acknowledged, event: 0 };
         let event = Event { at: at(5), cause: Cause::Restart(NodeNo(0)), lost: 1 };
-        let promise = writes.broken_promise(Span::secs(2), &loss, &event);
-        assert_eq!(promise.is_some(), is_broken, "{promise:?}");
+        let violation = writes.violation_reason(Span::secs(2), &loss, &event);
+        assert_eq!(violation.is_some(), is_broken, "{violation:?}");
     }
 }
 
 #[test]
-fn a_replica_that_was_taken_out_of_the_cluster_does_not_stand_for_its_master_2_9() {
+fn forgotten_replica_does_not_count_2_9() {
     // Node 3 is the replica of master 0, which ends.
     for (forgotten, is_replicated) in [(3, false), (4, true)] {
-        let (mut tale, mut writes) = (Tale::new(), Writes::default());
-        tale.show(&mut writes, 3, Notice::MasterLink { up: true });
-        tale.pass(Span::secs(5));
-        let acknowledged = tale.now();
-        tale.pass(Span::secs(5));
-        tale.show(&mut writes, 1, Notice::Obeyed(Order::Forget(NodeIx(forgotten))));
-        writes.ends.push((tale.now(), NodeNo(0)));
-        tale.pass(Span::secs(5));
+        let (mut mock, mut writes) = (MockCluster::new(), Writes::default());
+        mock.feed_check(&mut writes, 3, Notice::MasterLink { up: true });
+        mock.advance(Span::secs(5));
+        let acknowledged = mock.now();
+        mock.advance(Span::secs(5));
+        mock.feed_check(&mut writes, 1, Notice::Obeyed(AdminCommand::Forget(NodeIx(forgotten))));
+        writes.ends.push((mock.now(), NodeNo(0)));
+        mock.advance(Span::secs(5));
         let master = (NodeNo(0), NodeIx(0));
-        assert_eq!(writes.was_replicated(master, acknowledged, tale.now()), is_replicated);
+        assert_eq!(writes.was_replicated(master, acknowledged, mock.now()), is_replicated);
     }
 }
 
 #[test]
-fn a_failover_does_not_answer_for_a_master_that_was_replaced_before_8_5_1() {
+fn writes_to_already_replaced_master_are_exempt_8_5_1() {
     let (by, second) = (NodeNo(0), NodeNo(4));
-    let promoted = |at, heir, over| Promotion {
+    let promoted = |at, successor, over| Promotion {
         at: Time(at),
-        heir,
+        successor,
         over: Some(over),
         replaced: NodeIx(over.0),
-        by: Mandate::Nobody,
-        is_agreed: true,
+        by: PromotionBasis::Nobody,
+        is_coordinated: true,
         is_elected: false,
     };
     // Node 4 takes over from node 0, and node 3 from node 4.
@@ -206,16 +206,16 @@ fn a_failover_does_not_answer_for_a_master_that_was_replaced_before_8_5_1() {
 }
 
 #[test]
-fn a_failover_does_not_answer_for_what_the_old_master_never_got_8_3() {
+fn writes_that_old_master_lacked_are_exempt_8_3() {
     let (by, second, third) = (NodeNo(0), NodeNo(4), NodeNo(3));
     for (is_agreed, expected) in [(false, true), (true, false)] {
-        let promoted = |at, heir, over, is_agreed| Promotion {
+        let promoted = |at, successor, over, is_agreed| Promotion {
             at: Time(at),
-            heir,
+            successor,
             over: Some(over),
             replaced: NodeIx(over.0),
-            by: Mandate::Nobody,
-            is_agreed,
+            by: PromotionBasis::Nobody,
+            is_coordinated: is_agreed,
             is_elected: false,
         };
         let promotions = vec![promoted(3, second, by, is_agreed), promoted(7, third, second, true)];
@@ -228,50 +228,50 @@ fn a_failover_does_not_answer_for_what_the_old_master_never_got_8_3() {
 }
 
 #[test]
-fn what_a_master_has_acknowledged_goes_with_its_slots() {
+fn acknowledged_writes_move_with_their_slots() {
     let second = |number| Time::ZERO + Span::secs(number);
-    let (master, heir) = (NodeNo(0), NodeNo(1));
+    let (master, successor) = (NodeNo(0), NodeNo(1));
     let promotion = Promotion {
         at: second(2),
-        heir: NodeNo(3),
+        successor: NodeNo(3),
         over: Some(master),
         replaced: NodeIx(0),
-        by: Mandate::Nobody,
-        is_agreed: false,
+        by: PromotionBasis::Nobody,
+        is_coordinated: false,
         is_elected: true,
     };
     for (acknowledged, promotions, expected) in
         [(1, vec![], true), (6, vec![], false), (1, vec![promotion], false)]
     {
-        let writes = Writes { promotions, imports: vec![(second(5), heir)], ..Writes::default() };
+        let writes = Writes { promotions, imports: vec![(second(5), successor)], ..Writes::default() };
         let write = (master, second(acknowledged));
-        assert_eq!(writes.was_left_behind(write, heir, second(9)), expected);
+        assert_eq!(writes.was_left_behind(write, successor, second(9)), expected);
     }
 }
 
 #[test]
-fn a_replaced_master_may_go_on_for_a_while() {
+fn replaced_master_may_serve_briefly() {
     let second = |number| Time::ZERO + Span::secs(number);
     let promoted = |at| Promotion {
         at: second(at),
-        heir: NodeNo(3),
+        successor: NodeNo(3),
         over: None,
         replaced: NodeIx(0),
-        by: Mandate::Nobody,
-        is_agreed: false,
+        by: PromotionBasis::Nobody,
+        is_coordinated: false,
         is_elected: true,
     };
     // Node 3 was a replica again between 5 and 20.
     let mut writes = Writes { promotions: vec![promoted(1), promoted(20)], ..Writes::default() };
-    let goes_on = |writes: &Writes, at| {
-        writes.goes_on_too_long(NodeNo(3), (NodeNo(0), second(at)), second(40), Span::secs(2))
+    let serves_too_long = |writes: &Writes, at| {
+        writes.serves_too_long(NodeNo(3), (NodeNo(0), second(at)), second(40), Span::secs(2))
     };
-    assert_eq!([15, 22, 30].map(|at| goes_on(&writes, at)), [false, false, true]);
-    writes.misled.insert(NodeNo(1), second(28));
-    assert!(goes_on(&writes, 30), "another master counts a node that was told to take over");
-    writes.misled.insert(NodeNo(0), second(28));
-    assert!(!goes_on(&writes, 30), "it counts that one itself");
-    writes.misled.clear();
+    assert_eq!([15, 22, 30].map(|at| serves_too_long(&writes, at)), [false, false, true]);
+    writes.saw_takeover.insert(NodeNo(1), second(28));
+    assert!(serves_too_long(&writes, 30), "another master counts a node that was told to take over");
+    writes.saw_takeover.insert(NodeNo(0), second(28));
+    assert!(!serves_too_long(&writes, 30), "it counts that one itself");
+    writes.saw_takeover.clear();
     writes.resumed.push((second(25), NodeNo(0)));
-    assert!(!goes_on(&writes, 30), "it has stopped meanwhile");
+    assert!(!serves_too_long(&writes, 30), "it has stopped meanwhile");
 }

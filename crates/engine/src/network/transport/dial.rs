@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use crate::network::addresses::AddressIx;
 use crate::network::connection::TcpConnection;
-use crate::network::fate;
+use crate::network::delivery;
 use crate::network::graph::Paths;
 use crate::network::kernel::{STEADY_ATTEMPTS, Segments};
 use crate::network::latencies::Latencies;
@@ -17,7 +17,7 @@ use sim_store::time::{Span, Time};
 impl Network {
     /// Changes a node's IP address.
     pub(crate) fn set_address(&mut self, node: NodeNo, ip: IpAddr) {
-        self.node_addresses[node.index()] = self.addresses.number(ip);
+        self.node_addresses[node.index()] = self.addresses.intern(ip);
     }
 
     /// Returns the source address for connections opened at a site.
@@ -36,7 +36,7 @@ impl Network {
         let opener_ip = self.address_of(dial.from);
         let addresses = (opener_ip, dialled);
         let mut connection = TcpConnection::new(dial.kind, (from, to), addresses);
-        connection.draw_port(connection.latency(dial.link, &mut self.latencies).draws(now));
+        connection.draw_port(connection.latency(dial.link, &mut self.latencies).stream_at(now));
         let is_bus = matches!(dial.kind, Kind::Bus(_));
         let is_local = self.addresses.ip(opener_ip) == dial.to_ip;
         connection.segments = match (is_bus, is_local) {
@@ -50,18 +50,18 @@ impl Network {
         }
         match self.connections.get_mut(at) {
             None => self.connections.push(connection),
-            Some(place) => {
-                assert!(place.retired, "connection ID reused while still in use");
-                *place = connection;
+            Some(existing) => {
+                assert!(existing.retired, "connection ID reused while still in use");
+                *existing = connection;
             }
         }
-        self.look_at_paths(dial.link);
+        self.refresh_both_ends(dial.link);
     }
 
     /// Sends a SYN. `attempt` is zero for the first one.
     pub(crate) fn attempt(&mut self, now: Time, link: LinkId, attempt: u32) -> Attempt {
-        let undisturbed = self.paths.all_intact() && self.without_power.is_empty();
-        if undisturbed || self.gets_through(now, link) {
+        let is_healthy = self.paths.all_intact() && self.powered_off.is_empty();
+        if is_healthy || self.syn_succeeds(now, link) {
             return self.syn_arrives(now, link);
         }
         let (wait, attempts) = match self.config.syn_back_off {
@@ -75,38 +75,38 @@ impl Network {
     }
 
     /// Returns true if both the SYN and its reply are delivered.
-    fn gets_through(&mut self, now: Time, link: LinkId) -> bool {
-        let (way, back) = (self.path(link), self.path(link.other()));
-        self.note_hit(now, link, way);
-        if !way.is_closed() {
+    fn syn_succeeds(&mut self, now: Time, link: LinkId) -> bool {
+        let (forward, back) = (self.path(link), self.path(link.other()));
+        self.note_hit(now, link, forward);
+        if !forward.is_closed() {
             self.note_hit(now, link.other(), back);
         }
-        let powerless = self.lacks_power(self.connection(link).end(link.other()).site());
-        let mut draws =
-            self.connections[link.connection()].latency(link, &mut self.latencies).draws(now);
-        !(powerless
-            || way.is_closed()
+        let peer_is_off = self.lacks_power(self.connection(link).end(link.other()).site());
+        let mut rng =
+            self.connections[link.connection()].latency(link, &mut self.latencies).stream_at(now);
+        !(peer_is_off
+            || forward.is_closed()
             || back.is_closed()
-            || fate::lost(way, &mut draws)
-            || fate::lost(back, &mut draws))
+            || delivery::is_lost(forward, &mut rng)
+            || delivery::is_lost(back, &mut rng))
     }
 
     /// Computes the outcome of a SYN that reaches the remote host.
     #[inline]
     fn syn_arrives(&mut self, now: Time, link: LinkId) -> Attempt {
-        let (ways, latencies) = ((&self.paths, &self.config), &mut self.latencies);
+        let (network, latencies) = ((&self.paths, &self.config), &mut self.latencies);
         let connection = &mut self.connections[link.connection()];
-        let arrival = shake(ways, latencies, connection, link, now);
+        let arrival = handshake_arrival(network, latencies, connection, link, now);
         match self.ports.get(connection.dialled).listener(connection.kind) {
             Some(_) => Attempt::Arrives(arrival),
-            None => Attempt::Unheard(shake(ways, latencies, connection, link.other(), arrival)),
+            None => Attempt::Unheard(handshake_arrival(network, latencies, connection, link.other(), arrival)),
         }
     }
 
     /// Returns the time at which the SYN-ACK or RST reaches the connecting side.
-    pub(crate) fn answer_arrives(&mut self, now: Time, opener: LinkId) -> Time {
+    pub(crate) fn syn_reply_arrival(&mut self, now: Time, opener: LinkId) -> Time {
         let connection = &mut self.connections[opener.connection()];
-        shake((&self.paths, &self.config), &mut self.latencies, connection, opener.other(), now)
+        handshake_arrival((&self.paths, &self.config), &mut self.latencies, connection, opener.other(), now)
     }
 
     /// Returns the arrival time of a message that is neither buffered nor lost.
@@ -114,14 +114,14 @@ impl Network {
         let connection = &mut self.connections[from.connection()];
         let path = path_of(&self.paths, connection, from);
         let latency = connection.latency(from, &mut self.latencies);
-        let arrival = now + fate::travel(path, &self.config, latency, now);
+        let arrival = now + delivery::message_delay(path, &self.config, latency, now);
         connection.in_order(from, arrival)
     }
 }
 
 /// Returns the arrival time of a handshake segment.
 #[inline(always)]
-fn shake(
+fn handshake_arrival(
     (paths, config): (&Paths, &NetworkConfig),
     latencies: &mut Latencies,
     connection: &mut TcpConnection,
@@ -129,6 +129,6 @@ fn shake(
     now: Time,
 ) -> Time {
     let path = path_of(paths, connection, from);
-    let arrival = now + fate::shake(path, config, connection.latency(from, latencies), now);
+    let arrival = now + delivery::handshake_delay(path, config, connection.latency(from, latencies), now);
     connection.in_order(from, arrival)
 }

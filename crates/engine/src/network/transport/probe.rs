@@ -15,14 +15,14 @@ impl Network {
         }
         let (connection, to) = (self.connection(from), from.other());
         let other = connection.end(to);
-        let is_told = connection.last_arrival(to) > now || !connection.held(to).is_empty();
+        let close_in_flight = connection.last_arrival(to) > now || !connection.held(to).is_empty();
         match other.state {
-            _ if lacks_power(&self.without_power, other.site().map(Site::gate)) => {
+            _ if lacks_power(&self.powered_off, other.site().map(Site::routing_site)) => {
                 Probe::Unanswered
             }
             EndState::Connecting | EndState::Open => Probe::Answered,
             // The peer's FIN is still in flight.
-            EndState::Closed if is_told => Probe::Answered,
+            EndState::Closed if close_in_flight => Probe::Answered,
             EndState::Absent | EndState::Closed | EndState::Vanished => Probe::Reset,
         }
     }

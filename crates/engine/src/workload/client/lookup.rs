@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::workload::client::{ExpectedReply, Refresh, VirtualClient};
-use crate::workload::places::PlaceNo;
+use crate::workload::endpoints::EndpointNo;
 use crate::workload::settings::Library;
 use crate::workload::shared::Shared;
 use crate::workload::transport::Transport;
@@ -12,63 +12,63 @@ use sim_store::time::Time;
 
 impl VirtualClient {
     /// Returns the endpoint of a random cluster member.
-    pub(super) fn somebody(&mut self, net: &impl Transport, shared: &mut Shared) -> PlaceNo {
-        let members = shared.places.members();
-        let node = members[self.draws.below(members.len() as u32) as usize];
-        shared.places.of(net, node)
+    pub(super) fn random_endpoint(&mut self, net: &impl Transport, shared: &mut Shared) -> EndpointNo {
+        let members = shared.endpoints.members();
+        let node = members[self.rng.below(members.len() as u32) as usize];
+        shared.endpoints.of_node(net, node)
     }
 
     /// Sends `CLUSTER SLOTS` to refresh the slot map.
-    pub(super) fn ask_for_slots(&mut self, net: &mut impl Transport, shared: &mut Shared) {
+    pub(super) fn request_slots(&mut self, net: &mut impl Transport, shared: &mut Shared) {
         let to = match (shared.settings.library, shared.settings.site) {
-            (Library::Usual, _) => self.somebody(net, shared),
+            (Library::Usual, _) => self.random_endpoint(net, shared),
             (Library::RedisRbCluster, site) => {
-                let (own, members) = (site.gate().node(), shared.places.members());
+                let (own, members) = (site.routing_site().node(), shared.endpoints.members());
                 let first = members.iter().position(|&node| Some(node) == own).unwrap_or(0);
-                let next = members[(first + self.in_vain as usize) % members.len()];
-                shared.places.of(net, next)
+                let next = members[(first + self.refresh_attempts as usize) % members.len()];
+                shared.endpoints.of_node(net, next)
             }
         };
-        self.in_vain = self.in_vain.wrapping_add(1);
-        self.refresh = Refresh::Asked(to, net.now() + shared.settings.timeout);
+        self.refresh_attempts = self.refresh_attempts.wrapping_add(1);
+        self.refresh = Refresh::InFlight(to, net.now() + shared.settings.timeout);
         let connection = self.connection(net, shared, to);
         connection.awaited.push_back(ExpectedReply::Slots);
-        net.send(connection.client, Arc::clone(&shared.phrases.slots));
+        net.send(connection.client, Arc::clone(&shared.commands.slots));
     }
 
     /// Handles the reply to `CLUSTER SLOTS`.
-    pub(super) fn learn_slots(
+    pub(super) fn handle_slots_reply(
         &mut self,
         net: &impl Transport,
         shared: &mut Shared,
-        from: PlaceNo,
+        from: EndpointNo,
         reply: &Reply,
     ) {
-        if self.map.learn(reply, &mut shared.places, from) {
+        if self.map.update(reply, &mut shared.endpoints, from) {
             self.refresh = Refresh::No;
-            (self.in_vain, self.lost_since) = (0, None);
-            shared.outages.divide(self.map.runs());
+            (self.refresh_attempts, self.disconnected_since) = (0, None);
+            shared.outages.regroup(self.map.runs());
             shared.tally.refreshes += 1;
         } else {
-            self.learned_nothing(net, shared);
+            self.handle_failed_refresh(net, shared);
             self.refresh = Refresh::At(net.now() + shared.settings.back_off);
         }
     }
 
     /// Handles a failed slot map refresh. If no node is reachable, this counts as an outage of all
     /// slots.
-    pub(super) fn learned_nothing(&mut self, net: &impl Transport, shared: &mut Shared) {
-        let Refresh::Asked(_, until) = self.refresh else { return };
+    pub(super) fn handle_failed_refresh(&mut self, net: &impl Transport, shared: &mut Shared) {
+        let Refresh::InFlight(_, until) = self.refresh else { return };
         let writes = shared.settings.checks || shared.settings.reads_per_mille < 1_000;
-        if !shared.begins || !writes || shared.can_reach_a_node(net) {
-            self.lost_since = None;
+        if !shared.is_running || !writes || shared.can_reach_a_node(net) {
+            self.disconnected_since = None;
             return;
         }
-        let asked = Time(until.0.saturating_sub(shared.settings.timeout.0));
-        let lost_since = *self.lost_since.get_or_insert(asked);
+        let requested_at = Time(until.0.saturating_sub(shared.settings.timeout.0));
+        let lost_since = *self.disconnected_since.get_or_insert(requested_at);
         let wants_to_write = lost_since.max(self.due);
         if wants_to_write <= net.now() {
-            shared.outages.none_is_reached(wants_to_write);
+            shared.outages.mark_all_unreachable(wants_to_write);
         }
     }
 }

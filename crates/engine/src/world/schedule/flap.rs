@@ -2,7 +2,7 @@
 
 use crate::network::{NodeNo, Site};
 use crate::world::Fault;
-use crate::world::schedule::{Endless, Ground, Schedule};
+use crate::world::schedule::{ZeroIntervalError, NetworkBaseline, Schedule};
 use sim_store::time::{Span, Time};
 
 /// Alternately partitions and heals the groups at intervals of `every`. The network is healed when
@@ -11,18 +11,18 @@ use sim_store::time::{Span, Time};
 /// # Errors
 /// Returns an error if `every` is zero.
 pub fn flap(
-    ground: &Ground,
+    baseline: &NetworkBaseline,
     groups: &[Vec<NodeNo>],
     every: Span,
     lasts: Span,
-) -> Result<Schedule, Endless> {
-    Flap::new(ground, groups, every, lasts).map(Iterator::collect)
+) -> Result<Schedule, ZeroIntervalError> {
+    Flap::new(baseline, groups, every, lasts).map(Iterator::collect)
 }
 
 /// A lazy iterator over the faults of [`flap()`].
 #[derive(Debug, Clone)]
 pub struct Flap {
-    ways: Vec<(Site, Site)>,
+    paths: Vec<(Site, Site)>,
     every: Span,
     end: Time,
     /// The time of the next cut or heal.
@@ -36,17 +36,17 @@ impl Flap {
     /// # Errors
     /// Returns an error if `every` is zero.
     pub fn new(
-        ground: &Ground,
+        baseline: &NetworkBaseline,
         groups: &[Vec<NodeNo>],
         every: Span,
         lasts: Span,
-    ) -> Result<Flap, Endless> {
+    ) -> Result<Flap, ZeroIntervalError> {
         if every == Span::ZERO {
-            return Err(Endless);
+            return Err(ZeroIntervalError);
         }
-        let ways = ground.between(groups).into_iter().map(|(from, to)| (from.into(), to.into()));
-        let (at, end) = (ground.begin, ground.begin + lasts);
-        Ok(Flap { ways: ways.collect(), every, end, at, is_cut: false })
+        let paths = baseline.between(groups).into_iter().map(|(from, to)| (from.into(), to.into()));
+        let (at, end) = (baseline.begin, baseline.begin + lasts);
+        Ok(Flap { paths: paths.collect(), every, end, at, is_cut: false })
     }
 }
 
@@ -54,13 +54,13 @@ impl Iterator for Flap {
     type Item = (Time, Fault);
 
     fn next(&mut self) -> Option<(Time, Fault)> {
-        if self.ways.is_empty() || (self.at >= self.end && !self.is_cut) {
+        if self.paths.is_empty() || (self.at >= self.end && !self.is_cut) {
             return None;
         }
-        let (at, ways) = (self.at, self.ways.clone());
+        let (at, paths) = (self.at, self.paths.clone());
         self.is_cut = !self.is_cut;
         self.at = self.end.min(at + self.every);
-        Some((at, if self.is_cut { Fault::Cut(ways) } else { Fault::Mend(ways) }))
+        Some((at, if self.is_cut { Fault::Cut(paths) } else { Fault::Mend(paths) }))
     }
 }
 
@@ -69,33 +69,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_mended_at_the_end_also_if_a_turn_is_cut_short() {
-        let ground = Ground { begin: Time(10), nodes: 3, cut: [(NodeNo(0), NodeNo(1))].into() };
+    fn final_heal_happens_at_end_of_duration() {
+        let baseline = NetworkBaseline { begin: Time(10), nodes: 3, cut: [(NodeNo(0), NodeNo(1))].into() };
         let schedule =
-            flap(&ground, &[vec![NodeNo(0)], vec![NodeNo(1)]], Span(4), Span(10)).unwrap();
-        let turns = schedule.iter().map(|(at, fault)| (at.0, matches!(fault, Fault::Cut(_))));
-        assert_eq!(turns.collect::<Vec<_>>(), [(10, true), (14, false), (18, true), (20, false)]);
+            flap(&baseline, &[vec![NodeNo(0)], vec![NodeNo(1)]], Span(4), Span(10)).unwrap();
+        let changes = schedule.iter().map(|(at, fault)| (at.0, matches!(fault, Fault::Cut(_))));
+        assert_eq!(changes.collect::<Vec<_>>(), [(10, true), (14, false), (18, true), (20, false)]);
         for (_, fault) in schedule {
-            let (Fault::Cut(ways) | Fault::Mend(ways)) = fault else { panic!("{fault:?}") };
-            assert_eq!(ways.len(), 5, "the path that was already cut should be excluded");
+            let (Fault::Cut(paths) | Fault::Mend(paths)) = fault else { panic!("{fault:?}") };
+            assert_eq!(paths.len(), 5, "the path that was already cut should be excluded");
         }
     }
 
     #[test]
-    fn turns_are_made_one_after_another() {
-        let ground = Ground { begin: Time(0), nodes: 2, cut: Default::default() };
+    fn faults_are_generated_lazily() {
+        let baseline = NetworkBaseline { begin: Time(0), nodes: 2, cut: Default::default() };
         let lasts = Span(u64::MAX);
-        let flap = Flap::new(&ground, &[vec![NodeNo(0)]], Span(1), lasts).unwrap();
+        let flap = Flap::new(&baseline, &[vec![NodeNo(0)]], Span(1), lasts).unwrap();
         assert_eq!(flap.skip(1_000).map(|(at, _)| at).next(), Some(Time(1_000)));
     }
 
     #[test]
-    fn what_would_never_get_on_is_an_error() {
-        let ground = Ground { begin: Time(0), nodes: 2, cut: Default::default() };
-        assert_eq!(flap(&ground, &[vec![NodeNo(0)]], Span::ZERO, Span(1)), Err(Endless));
+    fn zero_interval_is_an_error() {
+        let baseline = NetworkBaseline { begin: Time(0), nodes: 2, cut: Default::default() };
+        assert_eq!(flap(&baseline, &[vec![NodeNo(0)]], Span::ZERO, Span(1)), Err(ZeroIntervalError));
         let beyond = [vec![NodeNo(7)]];
         assert_eq!(
-            flap(&ground, &beyond, Span(1), Span(1)),
+            flap(&baseline, &beyond, Span(1), Span(1)),
             Ok(Schedule::new()),
             "an unknown node should produce no faults"
         );

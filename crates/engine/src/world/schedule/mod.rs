@@ -2,20 +2,20 @@
 //! [`Stage`](crate::stage::Stage).
 //!
 //! [`flap()`], [`swizzle()`] and [`RandomPartitions`] generate recurring partitions. They leave
-//! existing cuts alone and only restore the paths that they cut. [`Turns`] yields the faults of a
+//! existing cuts alone and only restore the paths that they cut. [`FaultPattern`] yields the faults of a
 //! pattern lazily.
 
 mod flap;
 mod random;
 mod swizzle;
-mod turns;
+mod pattern;
 
 use std::collections::{BTreeSet, VecDeque};
 
 pub use flap::{Flap, flap};
 pub use random::{RandomCuts, RandomPartitions};
 pub use swizzle::swizzle;
-pub use turns::Turns;
+pub use pattern::FaultPattern;
 
 use crate::network::graph::Paths;
 use crate::network::{NodeNo, Site};
@@ -25,10 +25,10 @@ use sim_store::time::Time;
 /// The error returned when a partition pattern has a zero interval and would never advance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the interval between partitions must be greater than zero")]
-pub struct Endless;
+pub struct ZeroIntervalError;
 
 /// A directed path between two nodes.
-pub type Way = (NodeNo, NodeNo);
+pub type NodePath = (NodeNo, NodeNo);
 
 /// A list of faults sorted by time. Faults at the same time keep their insertion order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -44,8 +44,8 @@ impl Schedule {
 
     /// Inserts a fault after any others at the same time.
     pub fn add(&mut self, at: Time, fault: Fault) {
-        let behind = self.faults.partition_point(|(other, _)| *other <= at);
-        self.faults.insert(behind, (at, fault));
+        let index = self.faults.partition_point(|(other, _)| *other <= at);
+        self.faults.insert(index, (at, fault));
     }
 
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &(Time, Fault)> + ExactSizeIterator {
@@ -85,11 +85,11 @@ impl Schedule {
         });
     }
 
-    fn change(&mut self, at: Time, ways: impl IntoIterator<Item = Way>, cut: bool) {
-        let ways: Vec<(Site, Site)> =
-            ways.into_iter().map(|(from, to)| (from.into(), to.into())).collect();
-        if !ways.is_empty() {
-            self.add(at, if cut { Fault::Cut(ways) } else { Fault::Mend(ways) });
+    fn change(&mut self, at: Time, paths: impl IntoIterator<Item = NodePath>, cut: bool) {
+        let paths: Vec<(Site, Site)> =
+            paths.into_iter().map(|(from, to)| (from.into(), to.into())).collect();
+        if !paths.is_empty() {
+            self.add(at, if cut { Fault::Cut(paths) } else { Fault::Mend(paths) });
         }
     }
 }
@@ -119,26 +119,26 @@ impl IntoIterator for Schedule {
 
 /// The network state at the start of a partition pattern.
 #[derive(Debug, Clone)]
-pub struct Ground {
+pub struct NetworkBaseline {
     pub begin: Time,
     pub nodes: u32,
     /// The paths that are already cut, which the pattern leaves unchanged.
-    pub cut: BTreeSet<Way>,
+    pub cut: BTreeSet<NodePath>,
 }
 
-impl Ground {
+impl NetworkBaseline {
     /// Captures the current state of a world.
     #[must_use]
-    pub fn of<P: Program>(world: &World<P>) -> Ground {
-        Ground::on(world.graph(), world.node_count(), world.now())
+    pub fn of<P: Program>(world: &World<P>) -> NetworkBaseline {
+        NetworkBaseline::on(world.graph(), world.node_count(), world.now())
     }
 
     /// Captures the state of a network at time `begin`.
     #[must_use]
-    pub fn on(paths: &Paths, nodes: usize, begin: Time) -> Ground {
+    pub fn on(paths: &Paths, nodes: usize, begin: Time) -> NetworkBaseline {
         let cut = paths.impaired().filter(|(_, _, path)| path.cut);
         let cut = cut.filter_map(|(from, to, _)| Some((from.node()?, to.node()?))).collect();
-        Ground { begin, nodes: nodes as u32, cut }
+        NetworkBaseline { begin, nodes: nodes as u32, cut }
     }
 
     fn all(&self) -> impl Iterator<Item = NodeNo> + use<> {
@@ -151,8 +151,8 @@ impl Ground {
         let mut group_of = vec![groups.len(); self.nodes as usize];
         for (number, group) in groups.iter().enumerate() {
             for node in group {
-                if let Some(its) = group_of.get_mut(node.index()) {
-                    *its = number;
+                if let Some(entry) = group_of.get_mut(node.index()) {
+                    *entry = number;
                 }
             }
         }
@@ -161,21 +161,21 @@ impl Ground {
 
     /// Returns the open paths between nodes in different groups.
     #[must_use]
-    pub fn between(&self, groups: &[Vec<NodeNo>]) -> Vec<Way> {
+    pub fn between(&self, groups: &[Vec<NodeNo>]) -> Vec<NodePath> {
         let group_of = self.group_of(groups);
-        let ways = self.all().flat_map(|from| self.all().map(move |to| (from, to)));
-        let apart = |&(from, to): &Way| group_of[from.index()] != group_of[to.index()];
-        ways.filter(apart).filter(|way| !self.cut.contains(way)).collect()
+        let paths = self.all().flat_map(|from| self.all().map(move |to| (from, to)));
+        let apart = |&(from, to): &NodePath| group_of[from.index()] != group_of[to.index()];
+        paths.filter(apart).filter(|path| !self.cut.contains(path)).collect()
     }
 
     /// Returns the open paths to and from the given nodes.
     #[must_use]
-    pub fn around(&self, nodes: &[NodeNo]) -> BTreeSet<Way> {
+    pub fn around(&self, nodes: &[NodeNo]) -> BTreeSet<NodePath> {
         let around = |&node: &NodeNo| {
             let others = self.all().filter(move |other| *other != node);
             others.flat_map(move |other| [(node, other), (other, node)])
         };
-        nodes.iter().flat_map(around).filter(|way| !self.cut.contains(way)).collect()
+        nodes.iter().flat_map(around).filter(|path| !self.cut.contains(path)).collect()
     }
 }
 
@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_come_in_the_order_of_their_times_and_then_of_their_putting_in() {
+    fn faults_are_ordered_by_time_then_insertion() {
         let kill = |node| Fault::Kill(NodeNo(node));
         let mut schedule: Schedule =
             [(Time(5), kill(0)), (Time(3), kill(1)), (Time(5), kill(2))].into_iter().collect();

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::network::NodeNo;
 use crate::world::Fault;
-use crate::world::schedule::{Endless, Ground, Schedule, Way};
+use crate::world::schedule::{ZeroIntervalError, NetworkBaseline, Schedule, NodePath};
 use sim_store::rng::SmallStream;
 use sim_store::time::{Span, Time};
 
@@ -30,40 +30,40 @@ impl RandomPartitions {
     /// Returns an error if `every` is zero.
     pub fn schedule(
         self,
-        ground: &Ground,
-        draws: impl Fn(NodeNo) -> SmallStream,
-    ) -> Result<Schedule, Endless> {
-        self.storm(ground, draws).map(Iterator::collect)
+        baseline: &NetworkBaseline,
+        rng: impl Fn(NodeNo) -> SmallStream,
+    ) -> Result<Schedule, ZeroIntervalError> {
+        self.generate(baseline, rng).map(Iterator::collect)
     }
 
     /// Returns a lazy iterator over the same faults as [`Self::schedule`].
     ///
     /// # Errors
     /// Returns an error if `every` is zero.
-    pub fn storm(
+    pub fn generate(
         self,
-        ground: &Ground,
-        draws: impl Fn(NodeNo) -> SmallStream,
-    ) -> Result<RandomCuts, Endless> {
+        baseline: &NetworkBaseline,
+        rng: impl Fn(NodeNo) -> SmallStream,
+    ) -> Result<RandomCuts, ZeroIntervalError> {
         if self.every == Span::ZERO {
-            return Err(Endless);
+            return Err(ZeroIntervalError);
         }
         let node = |node: NodeNo| {
-            let mut draws = draws(node);
-            (ground.begin + self.pause(ground.nodes, &mut draws), draws)
+            let mut rng = rng(node);
+            (baseline.begin + self.pause(baseline.nodes, &mut rng), rng)
         };
-        let nodes = ground.all().map(node).collect();
+        let nodes = baseline.all().map(node).collect();
         let state =
-            PartitionState { weather: self, count: ground.nodes, nodes, blocked: BTreeMap::new() };
-        let (now, cut, ready) = (ground.begin, ground.cut.clone(), Schedule::new());
+            PartitionState { params: self, count: baseline.nodes, nodes, blocked: BTreeMap::new() };
+        let (now, cut, ready) = (baseline.begin, baseline.cut.clone(), Schedule::new());
         Ok(RandomCuts { state, cut, now, ready, is_over: false })
     }
 
     /// Samples one node's delay until its next partition, scaled so that the cluster-wide mean is
     /// `every`.
-    fn pause(self, nodes: u32, draws: &mut SmallStream) -> Span {
+    fn pause(self, nodes: u32, rng: &mut SmallStream) -> Span {
         let mean = self.every.0.saturating_mul(u64::from(nodes));
-        draws.span(Span::ZERO, Span(mean.saturating_mul(2)))
+        rng.span(Span::ZERO, Span(mean.saturating_mul(2)))
     }
 }
 
@@ -72,7 +72,7 @@ impl RandomPartitions {
 pub struct RandomCuts {
     state: PartitionState,
     /// The paths that were already cut, which the pattern leaves unchanged.
-    cut: BTreeSet<Way>,
+    cut: BTreeSet<NodePath>,
     now: Time,
     /// The faults at the current instant that have not been yielded yet.
     ready: Schedule,
@@ -80,9 +80,9 @@ pub struct RandomCuts {
 }
 
 impl RandomCuts {
-    fn change(&mut self, ways: Vec<Way>, cut: bool) {
-        let ours = ways.into_iter().filter(|way| !self.cut.contains(way));
-        self.ready.change(self.now, ours, cut);
+    fn change(&mut self, paths: Vec<NodePath>, cut: bool) {
+        let changed = paths.into_iter().filter(|path| !self.cut.contains(path));
+        self.ready.change(self.now, changed, cut);
     }
 }
 
@@ -91,15 +91,15 @@ impl Iterator for RandomCuts {
 
     fn next(&mut self) -> Option<(Time, Fault)> {
         while self.ready.is_empty() && !self.is_over {
-            if self.now < self.state.weather.until {
+            if self.now < self.state.params.until {
                 self.now = self.state.next();
-                let mended = self.state.mended(self.now);
+                let mended = self.state.expire_blocks(self.now);
                 self.change(mended, false);
                 let blocked = self.state.block(self.now);
                 self.change(blocked, true);
             } else {
-                let rest = self.state.mended(Time(u64::MAX));
-                self.change(rest, false);
+                let remaining = self.state.expire_blocks(Time(u64::MAX));
+                self.change(remaining, false);
                 self.is_over = true;
             }
         }
@@ -109,12 +109,12 @@ impl Iterator for RandomCuts {
 
 #[derive(Debug, Clone)]
 struct PartitionState {
-    weather: RandomPartitions,
+    params: RandomPartitions,
     count: u32,
     /// The time of each node's next partition, and its random stream.
     nodes: Vec<(Time, SmallStream)>,
     /// The expiry time of each `(blocker, blocked)` pair.
-    blocked: BTreeMap<Way, Time>,
+    blocked: BTreeMap<NodePath, Time>,
 }
 
 impl PartitionState {
@@ -122,7 +122,7 @@ impl PartitionState {
     fn next(&self) -> Time {
         let blocks = self.nodes.iter().map(|(at, _)| *at);
         let times = blocks.chain(self.blocked.values().copied());
-        times.min().unwrap_or(self.weather.until).min(self.weather.until)
+        times.min().unwrap_or(self.params.until).min(self.params.until)
     }
 
     /// Returns true if either node blocks the other.
@@ -131,17 +131,17 @@ impl PartitionState {
     }
 
     /// Starts the partitions that are due and returns the newly cut paths.
-    fn block(&mut self, now: Time) -> Vec<Way> {
+    fn block(&mut self, now: Time) -> Vec<NodePath> {
         let mut fresh = Vec::new();
         for number in 0..self.nodes.len() {
-            let (at, draws) = &mut self.nodes[number];
+            let (at, rng) = &mut self.nodes[number];
             if *at > now {
                 continue;
             }
-            *at += self.weather.pause(self.count, draws);
-            let mut draws = draws.clone();
-            self.part(now, NodeNo(number as u32), &mut draws, &mut fresh);
-            self.nodes[number].1 = draws;
+            *at += self.params.pause(self.count, rng);
+            let mut rng = rng.clone();
+            self.start_partition(now, NodeNo(number as u32), &mut rng, &mut fresh);
+            self.nodes[number].1 = rng;
         }
         fresh
     }
@@ -151,17 +151,17 @@ impl PartitionState {
     /// Its side is a random proper subset of the nodes it does not block. It and the reachable
     /// members of that side then block every other node for a random duration, replacing any
     /// existing block.
-    fn part(&mut self, now: Time, by: NodeNo, draws: &mut SmallStream, fresh: &mut Vec<Way>) {
+    fn start_partition(&mut self, now: Time, by: NodeNo, rng: &mut SmallStream, fresh: &mut Vec<NodePath>) {
         let others = (0..self.count).map(NodeNo).filter(|&other| other != by);
         let mut side: Vec<NodeNo> =
             others.filter(|&other| !self.blocked.contains_key(&(by, other))).collect();
         // A node that already blocks many peers is less likely to start another partition.
-        if side.is_empty() || draws.below(self.count) > side.len() as u32 {
+        if side.is_empty() || rng.below(self.count) > side.len() as u32 {
             return;
         }
-        let taken = draws.below((side.len() as u32 - 1).max(1));
+        let taken = rng.below((side.len() as u32 - 1).max(1));
         while side.len() > taken as usize {
-            let at = draws.below(side.len() as u32);
+            let at = rng.below(side.len() as u32);
             side.remove(at as usize);
         }
         let mut members: Vec<NodeNo> =
@@ -169,24 +169,24 @@ impl PartitionState {
         side.push(by);
         members.push(by);
         for &member in &members {
-            for stranger in (0..self.count).map(NodeNo).filter(|node| !side.contains(node)) {
-                let until = now + draws.span(self.weather.lasts.0, self.weather.lasts.1);
+            for outsider in (0..self.count).map(NodeNo).filter(|node| !side.contains(node)) {
+                let until = now + rng.span(self.params.lasts.0, self.params.lasts.1);
                 if until == now {
                     continue;
                 }
-                if !self.are_apart(member, stranger) {
-                    fresh.extend([(member, stranger), (stranger, member)]);
+                if !self.are_apart(member, outsider) {
+                    fresh.extend([(member, outsider), (outsider, member)]);
                 }
-                self.blocked.insert((member, stranger), until);
+                self.blocked.insert((member, outsider), until);
             }
         }
     }
 
     /// Removes expired blocks and returns the paths that have reopened.
-    fn mended(&mut self, now: Time) -> Vec<Way> {
+    fn expire_blocks(&mut self, now: Time) -> Vec<NodePath> {
         let over = self.blocked.iter().filter(|(_, until)| **until <= now);
-        let mut over: Vec<Way> =
-            over.map(|(&(by, whom), _)| (by.min(whom), by.max(whom))).collect();
+        let mut over: Vec<NodePath> =
+            over.map(|(&(by, target), _)| (by.min(target), by.max(target))).collect();
         over.sort_unstable();
         over.dedup();
         self.blocked.retain(|_, until| *until > now);
@@ -201,19 +201,19 @@ mod tests {
     use sim_store::rng::{Purpose, Seed};
 
     #[test]
-    fn at_the_end_nothing_is_cut_any_more() {
-        let ground = Ground { begin: Time(0), nodes: 6, cut: BTreeSet::new() };
+    fn all_cuts_are_restored_at_the_end() {
+        let baseline = NetworkBaseline { begin: Time(0), nodes: 6, cut: BTreeSet::new() };
         let until = Time::ZERO + Span::secs(600);
         let lasts = (Span::ZERO, Span::secs(20));
         let partitions = RandomPartitions { every: Span::secs(20), lasts, until };
-        let draws = |node: NodeNo| Seed(1).small_stream(Purpose::Schedule, node.0.into(), 0);
-        let schedule = partitions.schedule(&ground, draws).unwrap();
+        let rng = |node: NodeNo| Seed(1).small_stream(Purpose::Schedule, node.0.into(), 0);
+        let schedule = partitions.schedule(&baseline, rng).unwrap();
         let mut cut = BTreeSet::new();
         for (at, fault) in schedule.iter() {
             assert!(*at <= until);
             match fault {
-                Fault::Cut(ways) => ways.iter().for_each(|way| assert!(cut.insert(*way))),
-                Fault::Mend(ways) => ways.iter().for_each(|way| assert!(cut.remove(way))),
+                Fault::Cut(ways) => ways.iter().for_each(|path| assert!(cut.insert(*path))),
+                Fault::Mend(ways) => ways.iter().for_each(|path| assert!(cut.remove(path))),
                 other => panic!("{other:?}"),
             }
         }

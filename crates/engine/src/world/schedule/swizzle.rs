@@ -2,7 +2,7 @@
 //! order.
 
 use crate::network::NodeNo;
-use crate::world::schedule::{Ground, Schedule, Way};
+use crate::world::schedule::{NetworkBaseline, Schedule, NodePath};
 use sim_store::rng::SmallStream;
 use sim_store::time::Span;
 
@@ -10,21 +10,21 @@ use sim_store::time::Span;
 /// A path between two of them stays cut while either is isolated.
 #[must_use]
 pub fn swizzle(
-    ground: &Ground,
+    baseline: &NetworkBaseline,
     nodes: &[NodeNo],
     every: Span,
-    draws: &mut SmallStream,
+    rng: &mut SmallStream,
 ) -> Schedule {
-    let orders = [(); 2].map(|()| shuffled(nodes, draws));
-    let whole = ground.around(nodes);
-    let of_one = |node: NodeNo, off: &[NodeNo]| -> Vec<Way> {
-        let is_of = |&&(from, to): &&Way| {
+    let orders = [(); 2].map(|()| shuffled(nodes, rng));
+    let whole = baseline.around(nodes);
+    let of_one = |node: NodeNo, off: &[NodeNo]| -> Vec<NodePath> {
+        let is_of = |&&(from, to): &&NodePath| {
             (from == node || to == node) && !off.contains(&from) && !off.contains(&to)
         };
         whole.iter().filter(is_of).copied().collect()
     };
     let mut schedule = Schedule::new();
-    let mut at = ground.begin;
+    let mut at = baseline.begin;
     let mut off: Vec<NodeNo> = Vec::new();
     for &node in &orders[0] {
         schedule.change(at, of_one(node, &off), true);
@@ -39,10 +39,10 @@ pub fn swizzle(
     schedule
 }
 
-fn shuffled(nodes: &[NodeNo], draws: &mut SmallStream) -> Vec<NodeNo> {
+fn shuffled(nodes: &[NodeNo], rng: &mut SmallStream) -> Vec<NodeNo> {
     let mut order = nodes.to_vec();
     for left in (1..order.len()).rev() {
-        order.swap(left, draws.below(left as u32 + 1) as usize);
+        order.swap(left, rng.below(left as u32 + 1) as usize);
     }
     order
 }
@@ -57,10 +57,10 @@ mod tests {
     use sim_store::time::Time;
 
     #[test]
-    fn everything_that_is_cut_is_mended_once() {
-        let ground = Ground { begin: Time(0), nodes: 5, cut: BTreeSet::new() };
-        let mut draws = Seed(1).small_stream(Purpose::Schedule, 0, 0);
-        let schedule = swizzle(&ground, &[NodeNo(0), NodeNo(1), NodeNo(2)], Span(10), &mut draws);
+    fn every_cut_is_restored_once() {
+        let baseline = NetworkBaseline { begin: Time(0), nodes: 5, cut: BTreeSet::new() };
+        let mut rng = Seed(1).small_stream(Purpose::Schedule, 0, 0);
+        let schedule = swizzle(&baseline, &[NodeNo(0), NodeNo(1), NodeNo(2)], Span(10), &mut rng);
         let (mut cut, mut mended) = (Vec::new(), Vec::new());
         for (_, fault) in schedule {
             match fault {

@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use crate::network::NodeNo;
-use crate::world::observe::{Observer, Record, Wants, What};
+use crate::world::observe::{Observer, Record, Wants, RecordPayload};
 use crate::world::queue::EventId;
-use crate::world::tests::puppet::{Stage, setup};
+use crate::world::tests::harness::{WorldHarness, setup};
 use sim_store::id::Ids;
 use sim_store::rng::Seed;
 use sim_store::text::log::Level;
@@ -24,8 +24,8 @@ impl Observer for Notes {
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
         let what = match record.what {
-            What::Sent { .. } => Some("sent"),
-            What::Delivered { .. } => Some("delivered"),
+            RecordPayload::Sent { .. } => Some("sent"),
+            RecordPayload::Delivered { .. } => Some("delivered"),
             _ => None,
         };
         self.0.borrow_mut().push((record.event, record.cause, what));
@@ -34,27 +34,27 @@ impl Observer for Notes {
 
 fn play(seed: u64, watched: bool) -> (u64, Vec<Note>) {
     let notes = Rc::default();
-    let mut stage = Stage::with(crate::world::Setup { seed: Seed(seed), ..setup(3) });
+    let mut harness = WorldHarness::with(crate::world::Setup { seed: Seed(seed), ..setup(3) });
     if watched {
-        stage.world.observe(Box::new(Notes(Rc::clone(&notes))));
+        harness.world.observe(Box::new(Notes(Rc::clone(&notes))));
     }
-    stage.link(0, 1);
-    stage.link(2, 1);
-    stage.pull(0, "send 1");
-    stage.world.partition(&[vec![NodeNo(0)]]);
-    stage.pull(0, "send 2");
-    stage.order(|world| world.pause(NodeNo(2)));
-    stage.run(Span::millis(700));
-    stage.world.heal();
-    stage.order(|world| world.kill(NodeNo(1)));
-    stage.run(Span::secs(1));
-    let fingerprint = stage.world.fingerprint();
-    drop(stage);
+    harness.link(0, 1);
+    harness.link(2, 1);
+    harness.exec(0, "send 1");
+    harness.world.partition(&[vec![NodeNo(0)]]);
+    harness.exec(0, "send 2");
+    harness.apply(|world| world.pause(NodeNo(2)));
+    harness.run(Span::millis(700));
+    harness.world.heal();
+    harness.apply(|world| world.kill(NodeNo(1)));
+    harness.run(Span::secs(1));
+    let fingerprint = harness.world.fingerprint();
+    drop(harness);
     (fingerprint, Rc::try_unwrap(notes).expect("the world has been dropped").into_inner())
 }
 
 #[test]
-fn the_same_seed_gives_the_same_run_watched_or_not() {
+fn same_seed_gives_same_run_with_or_without_observers() {
     let (fingerprint, notes) = play(1, true);
     assert!(notes.len() > 20);
     assert_eq!(play(1, true), (fingerprint, notes));
@@ -63,7 +63,7 @@ fn the_same_seed_gives_the_same_run_watched_or_not() {
 }
 
 #[test]
-fn a_delivery_names_the_event_that_sent_it_as_its_cause() {
+fn delivery_is_caused_by_send() {
     let (_, notes) = play(1, true);
     let sent = notes.iter().find(|note| note.2 == Some("sent")).expect("a packet should have been sent");
     let delivered =
@@ -73,11 +73,11 @@ fn a_delivery_names_the_event_that_sent_it_as_its_cause() {
 }
 
 #[test]
-fn a_run_ends_when_its_budget_is_spent() {
+fn run_stops_when_budget_is_exhausted() {
     let setup = crate::world::Setup { event_budget: 1_000, ..setup(1) };
-    let mut stage = Stage::with(setup);
-    let end = stage.world.now() + Span::secs(1_000);
-    let spent = stage.world.run_until(end).unwrap_err();
+    let mut harness = WorldHarness::with(setup);
+    let end = harness.world.now() + Span::secs(1_000);
+    let spent = harness.world.run_until(end).unwrap_err();
     assert_eq!(spent.to_string(), "the run exceeded its budget of 1000 events");
-    assert!(stage.world.now() < end);
+    assert!(harness.world.now() < end);
 }

@@ -2,7 +2,7 @@
 
 mod causes;
 mod clients;
-mod copies;
+mod cloning;
 mod determinism;
 mod faults;
 mod kernel;
@@ -10,7 +10,7 @@ mod links;
 mod loading;
 mod nagle;
 mod processes;
-mod puppet;
+mod harness;
 mod remote;
 mod replication;
 mod settled;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::puppet::{LOCALHOST, Seen, Stage};
+use super::harness::{LOCALHOST, Seen, WorldHarness};
 use crate::codec::bus;
 use crate::network::NodeNo;
-use crate::world::remote::{RemoteAct, RemoteEvent, RemoteLink};
+use crate::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
 use crate::world::{ClientEvent, FaultError};
 use sim_node::wire::packet::{Epoch, MessageType, PacketPool};
 use sim_store::id::Ids;
@@ -29,94 +29,94 @@ fn epoch_of(event: &RemoteEvent) -> u64 {
 }
 
 /// Connects node 0 to the remote node and returns the pending link.
-fn dialled(stage: &mut Stage) -> RemoteLink {
-    stage.pull(0, "connect 17001");
-    let (link, event) = stage.world.remote_news().unwrap();
+fn dialled(harness: &mut WorldHarness) -> RemoteLink {
+    harness.exec(0, "connect 17001");
+    let (link, event) = harness.world.take_remote_event().unwrap();
     assert_eq!(event, RemoteEvent::Dialled((LOCALHOST, 17_001).into()));
     link
 }
 
-fn acts(stage: &mut Stage, link: RemoteLink, act: RemoteAct) {
-    stage.world.remote_act(link, act);
-    stage.run(Span::millis(5));
+fn acts(harness: &mut WorldHarness, link: RemoteLink, act: RemoteAction) {
+    harness.world.remote_act(link, act);
+    harness.run(Span::millis(5));
 }
 
 #[test]
-fn a_server_that_was_dialled_accepts_hears_speaks_and_closes() {
-    let mut stage = Stage::with_real_server(1);
-    let link = dialled(&mut stage);
-    assert_eq!(stage.seen(0), [], "the connect should wait for the server");
-    acts(&mut stage, link, RemoteAct::Accept);
-    acts(&mut stage, link, RemoteAct::Say(packet(8)));
-    stage.pull(0, "send 7");
-    let (from, said) = stage.world.remote_news().unwrap();
-    assert_eq!((from, epoch_of(&said)), (link, 7));
-    acts(&mut stage, link, RemoteAct::Close);
-    assert_eq!(stage.seen(0), [Seen::Up, Seen::Packet(8), Seen::Closed]);
-    acts(&mut stage, link, RemoteAct::Say(packet(9)));
-    assert_eq!(stage.seen(0).len(), 3, "a closed connection should deliver nothing");
+fn inbound_connection_exchanges_packets_and_closes() {
+    let mut harness = WorldHarness::with_real_server(1);
+    let link = dialled(&mut harness);
+    assert_eq!(harness.seen(0), [], "the connect should wait for the server");
+    acts(&mut harness, link, RemoteAction::Accept);
+    acts(&mut harness, link, RemoteAction::Say(packet(8)));
+    harness.exec(0, "send 7");
+    let (from, event) = harness.world.take_remote_event().unwrap();
+    assert_eq!((from, epoch_of(&event)), (link, 7));
+    acts(&mut harness, link, RemoteAction::Close);
+    assert_eq!(harness.seen(0), [Seen::Up, Seen::Packet(8), Seen::Closed]);
+    acts(&mut harness, link, RemoteAction::Say(packet(9)));
+    assert_eq!(harness.seen(0).len(), 3, "a closed connection should deliver nothing");
 }
 
 #[test]
-fn a_server_that_is_down_refuses() {
-    let mut stage = Stage::with_real_server(1);
-    let link = dialled(&mut stage);
-    acts(&mut stage, link, RemoteAct::Close);
-    assert_eq!(stage.seen(0), [Seen::Refused]);
+fn close_before_accept_refuses_connection() {
+    let mut harness = WorldHarness::with_real_server(1);
+    let link = dialled(&mut harness);
+    acts(&mut harness, link, RemoteAction::Close);
+    assert_eq!(harness.seen(0), [Seen::Refused]);
 }
 
 #[test]
-fn a_server_connects_and_is_told_when_that_is_over() {
-    let mut stage = Stage::with_real_server(1);
-    let link = stage.world.next_remote_link();
+fn outbound_connection_reports_close() {
+    let mut harness = WorldHarness::with_real_server(1);
+    let link = harness.world.next_remote_link();
     let [from, to] = [7_001, 17_000].map(|port| (LOCALHOST, port).into());
-    stage.world.remote_act(link, RemoteAct::Connect(from, to));
+    harness.world.remote_act(link, RemoteAction::Connect(from, to));
     // The server can send before the connection is established.
-    acts(&mut stage, link, RemoteAct::Say(packet(5)));
-    assert_eq!(stage.seen(0), [Seen::Accepted, Seen::Packet(5)]);
-    stage.pull(0, "back 6");
-    let (_, said) = stage.world.remote_news().unwrap();
-    assert_eq!(epoch_of(&said), 6);
-    stage.order(|world| world.kill(NodeNo(0)));
-    stage.run(Span::millis(5));
-    assert_eq!(stage.world.remote_news(), Some((link, RemoteEvent::Closed)));
+    acts(&mut harness, link, RemoteAction::Say(packet(5)));
+    assert_eq!(harness.seen(0), [Seen::Accepted, Seen::Packet(5)]);
+    harness.exec(0, "back 6");
+    let (_, event) = harness.world.take_remote_event().unwrap();
+    assert_eq!(epoch_of(&event), 6);
+    harness.apply(|world| world.kill(NodeNo(0)));
+    harness.run(Span::millis(5));
+    assert_eq!(harness.world.take_remote_event(), Some((link, RemoteEvent::Closed)));
     // A refused connect is also reported as a close.
-    let link = stage.world.next_remote_link();
-    acts(&mut stage, link, RemoteAct::Connect(from, to));
-    assert_eq!(stage.world.remote_news(), Some((link, RemoteEvent::Closed)));
+    let link = harness.world.next_remote_link();
+    acts(&mut harness, link, RemoteAction::Connect(from, to));
+    assert_eq!(harness.world.take_remote_event(), Some((link, RemoteEvent::Closed)));
 }
 
 #[test]
-fn a_server_is_cut_off_like_any_node() {
-    let mut stage = Stage::with_real_server(1);
-    let link = dialled(&mut stage);
-    acts(&mut stage, link, RemoteAct::Accept);
-    stage.world.cut(NodeNo(0), REAL);
-    stage.world.cut(REAL, NodeNo(0));
-    stage.pull(0, "send 7");
-    acts(&mut stage, link, RemoteAct::Say(packet(8)));
-    assert_eq!(stage.world.remote_news(), None);
-    assert_eq!(stage.seen(0), [Seen::Up]);
-    stage.world.heal();
-    stage.run(Span::secs(2));
-    assert_eq!(stage.world.remote_news().map(|(_, said)| epoch_of(&said)), Some(7));
-    assert_eq!(stage.seen(0), [Seen::Up, Seen::Packet(8)]);
+fn remote_node_can_be_partitioned() {
+    let mut harness = WorldHarness::with_real_server(1);
+    let link = dialled(&mut harness);
+    acts(&mut harness, link, RemoteAction::Accept);
+    harness.world.cut(NodeNo(0), REAL);
+    harness.world.cut(REAL, NodeNo(0));
+    harness.exec(0, "send 7");
+    acts(&mut harness, link, RemoteAction::Say(packet(8)));
+    assert_eq!(harness.world.take_remote_event(), None);
+    assert_eq!(harness.seen(0), [Seen::Up]);
+    harness.world.heal();
+    harness.run(Span::secs(2));
+    assert_eq!(harness.world.take_remote_event().map(|(_, event)| epoch_of(&event)), Some(7));
+    assert_eq!(harness.seen(0), [Seen::Up, Seen::Packet(8)]);
 }
 
 #[test]
-fn a_server_answers_commands_and_is_started_by_no_step() {
-    let mut stage = Stage::with_real_server(1);
-    let client = stage.world.client_connect(LOCALHOST, 7_001);
-    stage.world.client_send(client, Arc::new(args(["PING"])));
-    stage.run(Span::millis(5));
-    let (link, _) = stage.world.remote_news().unwrap();
-    acts(&mut stage, link, RemoteAct::Accept);
+fn remote_node_serves_clients_but_rejects_process_faults() {
+    let mut harness = WorldHarness::with_real_server(1);
+    let client = harness.world.client_connect(LOCALHOST, 7_001);
+    harness.world.client_send(client, Arc::new(args(["PING"])));
+    harness.run(Span::millis(5));
+    let (link, _) = harness.world.take_remote_event().unwrap();
+    acts(&mut harness, link, RemoteAction::Accept);
     let command = RemoteEvent::Said(b"*1\r\n$4\r\nPING\r\n".to_vec());
-    assert_eq!(stage.world.remote_news(), Some((link, command)));
-    acts(&mut stage, link, RemoteAct::Say(b"+PONG\r\n".to_vec()));
-    assert_eq!(stage.world.client_take(client), Some(ClientEvent::Connected));
+    assert_eq!(harness.world.take_remote_event(), Some((link, command)));
+    acts(&mut harness, link, RemoteAction::Say(b"+PONG\r\n".to_vec()));
+    assert_eq!(harness.world.client_take(client), Some(ClientEvent::Connected));
     let pong = ClientEvent::Reply(Reply::Status("PONG".to_owned()));
-    assert_eq!(stage.world.client_take(client), Some(pong));
-    assert_eq!(stage.world.start(REAL), Err(FaultError::Real));
-    assert_eq!(stage.world.kill(REAL), Err(FaultError::Real));
+    assert_eq!(harness.world.client_take(client), Some(pong));
+    assert_eq!(harness.world.start(REAL), Err(FaultError::Real));
+    assert_eq!(harness.world.kill(REAL), Err(FaultError::Real));
 }

@@ -1,7 +1,7 @@
 //! Tests for clusters that start converged.
 
 use crate::network::NodeNo;
-use crate::world::tests::puppet::LOCALHOST;
+use crate::world::tests::harness::LOCALHOST;
 use crate::world::{Formation, NodeSetup, Setup, World};
 use sim_node::Node;
 use sim_node::config::Config;
@@ -21,7 +21,7 @@ fn run(world: &mut World, span: Span) {
 }
 
 /// Summarises a node's peer table and replication state, excluding timestamps.
-fn knowledge(node: &Node) -> Vec<String> {
+fn summarize(node: &Node) -> Vec<String> {
     let bus = node.cluster().unwrap();
     let peer = |at: usize| {
         let (ix, table) = (PeerIx::nth(at), &bus.table);
@@ -50,20 +50,20 @@ fn knowledge(node: &Node) -> Vec<String> {
 }
 
 #[test]
-fn a_settled_cluster_knows_what_one_knows_that_was_started_long_ago() {
+fn settled_cluster_matches_long_running_cluster() {
     let mut started = cluster(Formation::even(3, 2));
     let mut settled = cluster(Formation::even(3, 2).settled());
     run(&mut started, Span::secs(60));
     run(&mut settled, Span::ZERO);
     for node in (0..9).map(NodeNo) {
         let [long_ago, now] =
-            [&started, &settled].map(|world| knowledge(world.node(node).unwrap()));
+            [&started, &settled].map(|world| summarize(world.node(node).unwrap()));
         assert_eq!(long_ago, now, "{node:?}");
     }
     run(&mut settled, Span::secs(60));
     for node in (0..9).map(NodeNo) {
         let [long_ago, now] =
-            [&started, &settled].map(|world| knowledge(world.node(node).unwrap()));
+            [&started, &settled].map(|world| summarize(world.node(node).unwrap()));
         assert_eq!(long_ago, now, "{node:?}, later");
     }
 }
@@ -78,7 +78,7 @@ fn pings(world: &mut World, seconds: u64) -> u64 {
 
 #[test]
 #[ignore = "slow: cargo test --lib settled:: -- --ignored"]
-fn a_settled_cluster_pings_from_the_beginning_as_it_does_later() {
+fn settled_cluster_starts_at_steady_ping_rate() {
     for nodes in [6, 60] {
         let mut world = cluster(Formation::even(nodes, 0).settled());
         let first: Vec<u64> = (0..10).map(|_| pings(&mut world, 2)).collect();
@@ -91,17 +91,17 @@ fn a_settled_cluster_pings_from_the_beginning_as_it_does_later() {
 }
 
 #[test]
-fn a_settled_cluster_replicates_what_is_written_at_once_and_survives_its_masters() {
+fn settled_cluster_can_fail_over_immediately() {
     let mut world = cluster(Formation::even(3, 1).settled());
     run(&mut world, Span::millis(10));
     world.kill(NodeNo(0)).unwrap();
     run(&mut world, Span::secs(30));
-    let heir = world.node(NodeNo(3)).unwrap();
-    assert!(heir.is_master() && heir.cluster().unwrap().state_ok);
+    let promoted = world.node(NodeNo(3)).unwrap();
+    assert!(promoted.is_master() && promoted.cluster().unwrap().state_ok);
 }
 
 #[test]
-fn where_a_member_cannot_start_the_others_dial_each_other() {
+fn members_connect_normally_if_one_fails_to_start() {
     let mut setup = Setup::new(Seed(1), Vec::new());
     setup.nodes = [7_000, 7_001, 60_000]
         .map(|port| NodeSetup::new(LOCALHOST, Config { port, ..Config::default() }))

@@ -32,10 +32,10 @@ fn cluster(seed: u64) -> World {
 }
 
 /// Applies a random fault or sends a random `CLUSTER` command.
-fn disturb(world: &mut World, draws: &mut SmallStream) {
-    let (node, other) = (NodeNo(draws.below(NODES)), NodeNo(draws.below(NODES)));
+fn disturb(world: &mut World, rng: &mut SmallStream) {
+    let (node, other) = (NodeNo(rng.below(NODES)), NodeNo(rng.below(NODES)));
     // Faults that are not applicable are ignored.
-    let _ = match draws.below(24) {
+    let _ = match rng.below(24) {
         0 | 1 => world.kill(node),
         2..=5 => world.start(node),
         6 => world.pause(node),
@@ -49,17 +49,17 @@ fn disturb(world: &mut World, draws: &mut SmallStream) {
             Ok(())
         }
         _ => {
-            order(world, draws, node, other);
+            send_random_command(world, rng, node, other);
             Ok(())
         }
     };
 }
 
-fn order(world: &mut World, draws: &mut SmallStream, node: NodeNo, other: NodeNo) {
+fn send_random_command(world: &mut World, rng: &mut SmallStream, node: NodeNo, other: NodeNo) {
     let bus = world.node(other).map(|other| &other.bus).filter(|bus| !bus.table.is_empty());
     let name = bus.map(|bus| world.ids().id(bus.table.node(bus.myself)).to_string());
-    let (name, slot) = (name.unwrap_or_default(), draws.below(16_384));
-    let command = match draws.below(12) {
+    let (name, slot) = (name.unwrap_or_default(), rng.below(16_384));
+    let command = match rng.below(12) {
         0 => format!("cluster forget {name}"),
         1 => "cluster reset soft".to_owned(),
         2 => "cluster reset hard".to_owned(),
@@ -79,9 +79,9 @@ fn order(world: &mut World, draws: &mut SmallStream, node: NodeNo, other: NodeNo
 /// Asserts that the view of a node matches its state. Returns false without comparing if the node
 /// is down, crashing, or has notices deferred behind a disk write.
 fn agrees(world: &World, view: &View, no: NodeNo) -> bool {
-    let its = view.node(no);
+    let node_view = view.node(no);
     let Some(running) = &world.machines[no.index()].running else {
-        assert!(!its.runs());
+        assert!(!node_view.is_running());
         return false;
     };
     let bus = &running.program.bus;
@@ -92,31 +92,31 @@ fn agrees(world: &World, view: &View, no: NodeNo) -> bool {
     {
         return false;
     }
-    assert_eq!(its.answers(), world.status(no) != ProcessStatus::Paused);
-    assert_eq!(its.name(), Some(table.node(bus.myself)));
-    assert_eq!((its.state_ok(), its.current_epoch()), (bus.state_ok, bus.current_epoch));
-    assert_eq!(its.master_link(), running.program.replication.upstream.is_connected());
+    assert_eq!(node_view.is_responsive(), world.status(no) != ProcessStatus::Paused);
+    assert_eq!(node_view.name(), Some(table.node(bus.myself)));
+    assert_eq!((node_view.state_ok(), node_view.current_epoch()), (bus.state_ok, bus.current_epoch));
+    assert_eq!(node_view.master_link(), running.program.replication.upstream.is_connected());
     let mut known = 0;
     for &ix in table.order() {
         let (name, flags) = (table.node(ix), table.flags(ix));
         let is_known = ix != bus.myself && !flags.any(Flags::HANDSHAKE);
         known += usize::from(is_known);
-        assert_eq!(its.knows(name), is_known);
-        assert_eq!(its.suspects(name), flags.any(Flags::PFAIL), "{no:?} of {name:?}: {flags}");
-        assert_eq!(its.holds_failed(name), flags.any(Flags::FAIL), "{no:?} of {name:?}: {flags}");
-        assert_eq!(its.role_of(name), bus.role(ix));
-        assert_eq!(its.config_epoch_of(name), table.peer(ix).config_epoch);
+        assert_eq!(node_view.knows(name), is_known);
+        assert_eq!(node_view.suspects(name), flags.any(Flags::PFAIL), "{no:?} of {name:?}: {flags}");
+        assert_eq!(node_view.marks_failed(name), flags.any(Flags::FAIL), "{no:?} of {name:?}: {flags}");
+        assert_eq!(node_view.role_of(name), bus.role(ix));
+        assert_eq!(node_view.config_epoch_of(name), table.peer(ix).config_epoch);
         let mut reporters: Vec<NodeIx> =
             table.fail_reports(ix).iter().map(|report| table.node(report.reporter)).collect();
         reporters.sort_unstable();
-        assert_eq!(its.reporters(name).collect::<Vec<_>>(), reporters, "{no:?} of {name:?}");
+        assert_eq!(node_view.reporters(name).collect::<Vec<_>>(), reporters, "{no:?} of {name:?}");
     }
-    assert_eq!(its.known().len(), known, "the view should have no extra peers");
+    assert_eq!(node_view.known().len(), known, "the view should have no extra peers");
     let mut slots = Owners::default();
     for (first, last, owner) in bus.slots.runs() {
         slots.assign(first, last, Some(table.node(owner)));
     }
-    assert_eq!(*its.slots(), slots);
+    assert_eq!(*node_view.slots(), slots);
     true
 }
 
@@ -127,28 +127,28 @@ fn watch(world: &mut World) -> Rc<RefCell<View>> {
 }
 
 #[test]
-fn a_view_knows_what_the_nodes_believe_after_every_event() {
+fn view_matches_nodes_after_every_event() {
     for seed in 0..4 {
         let mut world = cluster(seed);
         let view = watch(&mut world);
-        let mut draws = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
+        let mut rng = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
         let (mut compared, mut events) = (0, 0);
         for _ in 0..60 {
-            let until = world.now() + draws.span(Span::ZERO, Span::secs(3));
+            let until = world.now() + rng.span(Span::ZERO, Span::secs(3));
             while world.step_until(until).unwrap() {
                 // Check one node per event. A mismatch persists long enough to be caught.
                 events += 1;
                 compared += u32::from(agrees(&world, &view.borrow(), NodeNo(events % NODES)));
             }
             world.run_until(until).unwrap();
-            disturb(&mut world, &mut draws);
+            disturb(&mut world, &mut rng);
         }
         assert!(compared > 5_000, "{compared} of {events}");
     }
 }
 
 #[test]
-fn who_begins_to_watch_amid_a_run_soon_knows_as_much() {
+fn view_added_mid_run_catches_up() {
     let mut world = cluster(1);
     let first = watch(&mut world);
     world.run_until(world.now() + Span::secs(5)).unwrap();

@@ -24,63 +24,63 @@ fn owner(lab: &mut Lab, at: usize, number: u16) -> Option<usize> {
 }
 
 #[test]
-fn a_slot_goes_to_a_greater_epoch_but_not_to_an_equal_one_5_8_3() {
+fn claim_needs_strictly_higher_epoch_5_8_3() {
     let mut lab = Lab::formed(3, 0, 3_000);
     lab.run(300);
-    lab.forget_records();
+    lab.clear_records();
     let third = lab.peer(0, 2);
     lab.node(0).bus.table.peer_mut(third).config_epoch = Epoch(7);
     let ping = claim(&mut lab, 1, 7, [1, 2, 12_000]);
-    lab.hear(0, 1, &ping);
+    lab.deliver(0, 1, &ping);
     assert_eq!(owner(&mut lab, 0, 1), Some(1));
     assert_eq!(owner(&mut lab, 0, 12_000), Some(2), "an equal epoch does not win");
     assert!(lab.saves.contains(&(0, true)));
 }
 
 #[test]
-fn an_old_claim_of_a_master_and_any_of_a_replica_take_nothing_5_8_3() {
+fn stale_and_replica_claims_are_ignored_5_8_3() {
     for (by, epoch, defect) in
         [(1, 0, Defect::ClaimsIgnoreEpochs), (4, 9, Defect::ReplicasClaimSlots)]
     {
-        for wrong in [false, true] {
+        for inject in [false, true] {
             let mut lab = Lab::formed(3, 3, 3_000);
             lab.run(300);
-            lab.mislead(wrong.then_some(defect));
+            lab.inject_defects(inject.then_some(defect));
             let ping = claim(&mut lab, by, epoch, [12_000]);
-            lab.hear(0, by, &ping);
-            let expected = if wrong { by } else { 2 };
+            lab.deliver(0, by, &ping);
+            let expected = if inject { by } else { 2 };
             assert_eq!(owner(&mut lab, 0, 12_000), Some(expected), "{defect:?}");
         }
     }
 }
 
 #[test]
-fn an_unassigned_slot_goes_to_whoever_claims_it_5_8_3() {
+fn any_claim_takes_unassigned_slot_5_8_3() {
     let mut lab = Lab::formed(3, 0, 3_000);
     lab.run(300);
     lab.node(0).bus.del_slot(slot(12_000));
     let ping = claim(&mut lab, 1, 0, [12_000]);
-    lab.hear(0, 1, &ping);
+    lab.deliver(0, 1, &ping);
     assert_eq!(owner(&mut lab, 0, 12_000), Some(1));
 }
 
 #[test]
-fn a_slot_that_is_not_claimed_any_more_stays_5_8_3() {
+fn unclaimed_slot_keeps_its_owner_5_8_3() {
     let mut lab = Lab::formed(3, 0, 3_000);
     lab.run(300);
     let ping = claim(&mut lab, 1, 9, [6_000]);
-    lab.hear(0, 1, &ping);
+    lab.deliver(0, 1, &ping);
     assert_eq!(owner(&mut lab, 0, 6_001), Some(1));
 }
 
 #[test]
-fn a_slot_that_i_import_is_never_rebound_5_8_3() {
+fn importing_slot_is_never_rebound_5_8_3() {
     let mut lab = Lab::formed(3, 0, 3_000);
     lab.run(300);
     let from = lab.peer(0, 2);
     lab.node(0).bus.slots.importing.insert(slot(12_000), from);
     let ping = claim(&mut lab, 1, 9, [12_000, 12_001]);
-    lab.hear(0, 1, &ping);
+    lab.deliver(0, 1, &ping);
     assert_eq!(owner(&mut lab, 0, 12_000), Some(2));
     assert_eq!(owner(&mut lab, 0, 12_001), Some(1));
 }
@@ -92,7 +92,7 @@ fn a_master_that_loses_its_last_slot_follows_the_winner_5_8_5() {
     let winner = lab.peer(0, 1);
     let mut ping = claim(&mut lab, 1, 9, []);
     ping.slots = share(0, 3);
-    lab.hear(0, 1, &ping);
+    lab.deliver(0, 1, &ping);
     assert_eq!(lab.node(0).bus.my_master(), Some(winner));
     assert!(lab.node(0).bus.table.flags(winner).any(Flags::MIGRATE_TO));
     let text =
@@ -101,39 +101,39 @@ fn a_master_that_loses_its_last_slot_follows_the_winner_5_8_5() {
 }
 
 #[test]
-fn an_old_master_that_does_not_follow_stays_a_master_5_8_5() {
+fn defect_keeps_old_master_from_demoting_5_8_5() {
     let mut lab = Lab::formed(3, 0, 3_000);
     lab.run(300);
-    lab.mislead([Defect::OldMastersStayMasters]);
+    lab.inject_defects([Defect::OldMastersStayMasters]);
     let mut ping = claim(&mut lab, 1, 9, []);
     ping.slots = share(0, 3);
-    lab.hear(0, 1, &ping);
+    lab.deliver(0, 1, &ping);
     let me = lab.node(0).bus.myself;
     assert_eq!(lab.node(0).bus.table.peer(me).slot_count, 0);
     assert!(lab.node(0).bus.is_master());
 }
 
 #[test]
-fn a_replica_follows_who_takes_its_masters_last_slot_5_8_5() {
+fn replica_follows_new_owner_of_last_slot_5_8_5() {
     let mut lab = Lab::formed(2, 2, 3_000);
     lab.run(300);
     let (old, winner) = (lab.peer(2, 0), lab.peer(2, 1));
     let mut ping = claim(&mut lab, 1, 9, []);
     ping.slots = share(0, 2);
-    lab.hear(2, 1, &ping);
+    lab.deliver(2, 1, &ping);
     assert_eq!(lab.node(2).bus.my_master(), Some(winner));
     assert!(lab.node(2).bus.table.replicas(old).is_empty());
 }
 
 #[test]
-fn without_replica_migration_only_an_heir_of_nothing_else_is_followed_5_8_5() {
+fn migration_disabled_follows_only_exact_successor_5_8_5() {
     for (extra, follows) in [(None, true), (Some(16_000), false)] {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(300);
         lab.node(0).config.allow_replica_migration = false;
         let mut ping = claim(&mut lab, 1, 9, []);
         ping.slots = Arc::new(share(0, 3).iter().chain(extra.map(slot)).collect());
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         assert_eq!(!lab.node(0).bus.is_master(), follows);
     }
 }
@@ -143,24 +143,24 @@ fn a_master_that_keeps_slots_stays_a_master_5_8_5() {
     let mut lab = Lab::formed(3, 0, 3_000);
     lab.run(300);
     let ping = claim(&mut lab, 1, 9, 0..5_000);
-    lab.hear(0, 1, &ping);
+    lab.deliver(0, 1, &ping);
     assert!(lab.node(0).bus.is_master());
 }
 
 #[test]
-fn news_about_myself_is_discarded_5_8_1() {
+fn update_about_myself_is_discarded_5_8_1() {
     let mut lab = Lab::formed(3, 0, 3_000);
     lab.run(300);
     let mut update = lab.message(1, MessageType::Update);
     let node = lab.ids.intern(id(0));
     let slots = Arc::default();
     update.body = Body::Update { node, config_epoch: Epoch(9), slots };
-    lab.hear(0, 1, &update);
+    lab.deliver(0, 1, &update);
     assert!(lab.logged(0, "Discarding UPDATE message about myself."));
 }
 
 #[test]
-fn a_replica_that_does_not_know_its_master_dies_of_a_claim_of_a_free_slot_5_8_3() {
+fn replica_with_unknown_master_crashes_on_claim_5_8_3() {
     let mut lab = Lab::formed(2, 1, 3_000);
     lab.run(300);
     let (me, master) = (lab.peer(2, 2), lab.peer(2, 0));
@@ -170,14 +170,14 @@ fn a_replica_that_does_not_know_its_master_dies_of_a_claim_of_a_free_slot_5_8_3(
     bus.del_slot(slot(101));
     for (claimed, exits) in [(100, vec![]), (101, vec![(2, Exit::Crash)])] {
         let ping = claim(&mut lab, 1, 9, [claimed]);
-        lab.hear(2, 1, &ping);
+        lab.deliver(2, 1, &ping);
         assert_eq!(lab.exits, exits, "{claimed}");
     }
     assert!(lab.logged(2, "Accessing address: 0x848"));
 }
 
 #[test]
-fn an_update_counts_if_its_epoch_is_greater_5_10() {
+fn update_needs_higher_epoch_5_10() {
     for (epoch, counts) in [(2, false), (3, true)] {
         let mut lab = Lab::formed(2, 1, 3_000);
         lab.run(300);
@@ -185,7 +185,7 @@ fn an_update_counts_if_its_epoch_is_greater_5_10() {
         let node = lab.ids.intern(id(1));
         let slots = Arc::new([slot(5)].into_iter().collect());
         update.body = Body::Update { node, config_epoch: Epoch(epoch), slots };
-        lab.hear(0, 1, &update);
+        lab.deliver(0, 1, &update);
         let expected = if counts { 1 } else { 0 };
         assert_eq!(owner(&mut lab, 0, 5), Some(expected));
     }
@@ -199,13 +199,13 @@ fn an_update_makes_a_replica_a_master_5_10() {
     let mut update = lab.message(0, MessageType::Update);
     let node = lab.ids.intern(id(2));
     update.body = Body::Update { node, config_epoch: Epoch(9), slots: share(0, 2) };
-    lab.hear(1, 0, &update);
+    lab.deliver(1, 0, &update);
     assert!(lab.node(1).bus.table.flags(promoted).is_master());
     assert_eq!(owner(&mut lab, 1, 5), Some(2));
 }
 
 #[test]
-fn an_update_from_or_about_a_stranger_is_ignored_5_10() {
+fn update_with_unknown_node_is_ignored_5_10() {
     let mut lab = Lab::formed(3, 0, 3_000);
     lab.run(300);
     let stranger = lab.ids.intern(id(77));
@@ -214,7 +214,7 @@ fn an_update_from_or_about_a_stranger_is_ignored_5_10() {
         update.sender = lab.ids.intern(from);
         let node = lab.ids.intern(about);
         update.body = Body::Update { node, config_epoch: Epoch(9), slots: share(0, 3) };
-        lab.hear(0, 1, &update);
+        lab.deliver(0, 1, &update);
     }
     assert_eq!(lab.node(0).bus.table.find(stranger), None);
     assert!(lab.node(0).bus.is_master());
@@ -224,11 +224,11 @@ fn an_update_from_or_about_a_stranger_is_ignored_5_10() {
 fn old_claims_are_answered_with_one_update_5_6_7() {
     let mut lab = Lab::formed(3, 0, 3_000);
     lab.run(300);
-    lab.forget_records();
+    lab.clear_records();
     let ping = claim(&mut lab, 1, 2, [6_000, 11_000, 16_000, 100]);
     let third = lab.peer(0, 2);
     lab.node(0).bus.table.peer_mut(third).config_epoch = Epoch(8);
-    lab.hear(0, 1, &ping);
+    lab.deliver(0, 1, &ping);
     assert_eq!(lab.count(0, 1, MessageType::Update), 1);
     let text = format!(
         "Node {} has old slots configuration, sending an UPDATE message about {}",
@@ -244,64 +244,64 @@ fn old_claims_are_answered_with_one_update_5_6_7() {
 }
 
 #[test]
-fn a_replica_that_claims_old_slots_is_told_but_takes_none_5_6_5_5_6_7() {
+fn stale_replica_claim_only_triggers_update_5_6_5_5_6_7() {
     let mut lab = Lab::formed(3, 3, 3_000);
     lab.run(300);
-    lab.forget_records();
+    lab.clear_records();
     let third = lab.peer(0, 2);
     lab.node(0).bus.table.peer_mut(third).config_epoch = Epoch(8);
     let ping = claim(&mut lab, 4, 7, [6_000, 11_000]);
-    lab.hear(0, 4, &ping);
+    lab.deliver(0, 4, &ping);
     assert_eq!(owner(&mut lab, 0, 11_000), Some(2), "a replica's claim should be ignored (§5.6.6)");
     assert_eq!(lab.count(0, 4, MessageType::Update), 1);
     let ping = claim(&mut lab, 4, 7, share(1, 3).iter().map(Slot::number));
-    lab.hear(0, 4, &ping);
+    lab.deliver(0, 4, &ping);
     assert_eq!(lab.count(0, 4, MessageType::Update), 1, "a claim that matches the master's slots needs no UPDATE");
 }
 
 #[test]
-fn two_masters_of_one_epoch_collide_and_a_replica_does_not_5_6_8() {
-    for (speaker, collides) in [(1, true), (4, false)] {
+fn only_masters_collide_on_epoch_5_6_8() {
+    for (sender, collides) in [(1, true), (4, false)] {
         let mut lab = Lab::formed(3, 3, 3_000);
         lab.run(300);
         let me = lab.node(0).bus.myself;
-        let peer = lab.peer(0, speaker);
+        let peer = lab.peer(0, sender);
         lab.node(0).bus.table.peer_mut(me).config_epoch = Epoch(2);
         lab.node(0).bus.table.peer_mut(peer).config_epoch = Epoch(2);
-        let mut ping = lab.message(speaker, MessageType::Ping);
+        let mut ping = lab.message(sender, MessageType::Ping);
         ping.config_epoch = Epoch(2);
-        lab.hear(0, speaker, &ping);
-        let mine = lab.node(0).bus.table.peer(me).config_epoch;
-        assert_eq!(mine, if collides { Epoch(4) } else { Epoch(2) });
+        lab.deliver(0, sender, &ping);
+        let own_epoch = lab.node(0).bus.table.peer(me).config_epoch;
+        assert_eq!(own_epoch, if collides { Epoch(4) } else { Epoch(2) });
     }
 }
 
 #[test]
-fn an_epoch_that_its_sender_has_left_behind_does_not_collide_5_11() {
+fn stale_epoch_does_not_collide_5_11() {
     let mut lab = Lab::formed(2, 0, 3_000);
     lab.run(300);
     let (me, peer) = (lab.node(0).bus.myself, lab.peer(0, 1));
     lab.node(0).bus.table.peer_mut(me).config_epoch = Epoch(2);
     lab.node(0).bus.table.peer_mut(peer).config_epoch = Epoch(5);
-    lab.forget_records();
+    lab.clear_records();
     let mut ping = lab.message(1, MessageType::Ping);
     ping.config_epoch = Epoch(2);
-    lab.hear(0, 1, &ping);
+    lab.deliver(0, 1, &ping);
     assert_eq!(lab.node(0).bus.table.peer(me).config_epoch, Epoch(2));
     assert!(lab.saves.iter().all(|(node, _)| *node != 0));
 }
 
 #[test]
-fn my_shard_is_that_of_the_time_before_the_claim_5_8_2() {
+fn replica_follows_only_when_its_master_is_emptied_5_8_2() {
     let mut lab = Lab::formed(2, 2, 3_000);
     lab.run(300);
     let winner = lab.peer(2, 1);
     // Only slots taken from the replica's own master count.
     let ping = claim(&mut lab, 1, 9, (0..8_191).chain(8_192..16_384));
-    lab.hear(2, 1, &ping);
+    lab.deliver(2, 1, &ping);
     assert_ne!(lab.node(2).bus.my_master(), Some(winner), "one slot is left");
     let ping = claim(&mut lab, 1, 9, 0..16_384);
-    lab.hear(2, 1, &ping);
+    lab.deliver(2, 1, &ping);
     assert_eq!(lab.node(2).bus.my_master(), Some(winner));
 }
 
@@ -313,7 +313,7 @@ fn keys_of_lost_slots_are_deleted_5_8_6() {
         lab.node(0).keys.insert_string(key.as_bytes(), b"");
     }
     let ping = claim(&mut lab, 1, 9, [0]);
-    lab.hear(0, 1, &ping);
+    lab.deliver(0, 1, &ping);
     assert_eq!(lab.node(0).keys.count_in_slot(slot(0)), 0);
     assert_eq!(lab.node(0).keys.len(), 1, "other keys stay");
 }

@@ -23,7 +23,7 @@
 use crate::bus::{Bus, BusCtx, BusLine, Decision, PongTo, Todo};
 use crate::config::Config;
 use crate::effect::Notice;
-use crate::effect::notice::Mandate;
+use crate::effect::notice::PromotionBasis;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, Epoch, MessageType};
@@ -34,9 +34,9 @@ use sim_store::time::Millis;
 
 /// The number of seconds between repeated "Currently unable to failover" log lines.
 const DATA_AGE_LOG_PERIOD: ByRelease<i64> = ByRelease(300, &[(Since::redis(7, 2), 10)]);
-const OBSTACLE_LOG_PERIOD: ByRelease<i64> =
+const CANT_FAILOVER_LOG_PERIOD: ByRelease<i64> =
     ByRelease(300, &[(Since::redis(7, 2), 10), (Since::VALKEY, 1)]);
-const LOGS_OBSTACLES_AT_ONCE: Since = Since::VALKEY;
+const LOGS_CANT_FAILOVER_AT_ONCE: Since = Since::VALKEY;
 
 /// The state of this node's latest election: the `failover_auth_*` fields in Redis (§8.1).
 #[derive(Debug, Clone)]
@@ -50,7 +50,7 @@ pub struct Election {
     /// True once the vote request has been sent (`failover_auth_sent`).
     pub asked: bool,
     /// The time at which the request was last sent (`requests-are-repeated`).
-    asked_at: Millis,
+    request_time: Millis,
     /// The number of sibling replicas known to have a higher replication offset (§8.3).
     pub rank: u32,
     /// The number of failed shards that hold their elections first (`shards-take-turns`).
@@ -61,7 +61,7 @@ pub struct Election {
     /// The epoch in which votes were requested (`failover_auth_epoch`).
     pub epoch: Epoch,
     /// The reason why the last failover attempt could not proceed (`cant_failover_reason`).
-    pub obstacle: Option<Obstacle>,
+    pub obstacle: Option<CantFailoverReason>,
     /// The Unix time, in seconds, at which the reason was last logged.
     pub obstacle_logged: i64,
     /// The random stream for the election delay's jitter.
@@ -70,7 +70,7 @@ pub struct Election {
 
 /// The reason why a replica cannot fail over, matching `CLUSTER_CANT_FAILOVER_*` (§8.3b).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum CantFailoverReason {
     /// The replica has been disconnected from its master for too long.
     DataAge,
     /// The election delay has not elapsed yet.
@@ -83,29 +83,29 @@ pub enum Obstacle {
 
 /// Redis does not log why it cannot fail over until the master has been in FAIL for the node
 /// timeout plus this long. Valkey logs it immediately.
-const OBSTACLE_QUIET: Millis = Millis(5_000);
+const CANT_FAILOVER_LOG_DELAY: Millis = Millis(5_000);
 
 /// The interval between repeated vote requests (`requests-are-repeated`,
 /// `ordered-elections-are-repeated`).
-const ASKED_AGAIN: Millis = Millis(500);
+const REQUEST_RETRY_INTERVAL: Millis = Millis(500);
 
 impl Election {
     /// Creates the initial state, with no election scheduled (§2.6).
     #[must_use]
-    pub fn new(draws: Stream) -> Election {
+    pub fn new(rng: Stream) -> Election {
         Election {
             time: Millis::NEVER,
             delay: Millis(0),
             votes: Vec::new(),
             asked: false,
-            asked_at: Millis::NEVER,
+            request_time: Millis::NEVER,
             rank: 0,
             shard_rank: 0,
             forces: false,
             epoch: Epoch(0),
             obstacle: None,
             obstacle_logged: 0,
-            draws,
+            draws: rng,
         }
     }
 
@@ -127,38 +127,38 @@ impl Bus {
             return;
         };
         if self.data_is_too_old(ctx) || self.lacks_data(ctx) {
-            return self.cannot_fail_over(ctx, master, Obstacle::DataAge);
+            return self.cannot_fail_over(ctx, master, CantFailoverReason::DataAge);
         }
         let timing = ctx.config.timing();
         if age > timing.election_retry() {
             self.schedule_election(ctx, master);
-            let goes_on = self.rules.version.has(Rule::ElectionsRestart);
-            if !goes_on || now < self.election.time {
+            let continues = self.rules.version.has(Rule::ElectionsRestart);
+            if !continues || now < self.election.time {
                 return;
             }
             age = Millis(0);
         }
-        if !self.election.asked && !self.manual_failover.runs() {
+        if !self.election.asked && !self.manual_failover.in_progress() {
             self.update_rank(ctx, master);
         }
         if now < self.election.time {
-            return self.cannot_fail_over(ctx, master, Obstacle::WaitingDelay);
+            return self.cannot_fail_over(ctx, master, CantFailoverReason::WaitingDelay);
         }
         if age > timing.election_timeout() {
-            return self.cannot_fail_over(ctx, master, Obstacle::Expired);
+            return self.cannot_fail_over(ctx, master, CantFailoverReason::Expired);
         }
         if !self.election.asked {
-            return self.ask_for_votes(ctx);
+            return self.request_votes(ctx);
         }
         if self.election.vote_count() < self.quorum() {
             if self.rules.version.has(Rule::OrderedElectionsAreRepeated)
-                && self.manual_failover.runs()
-                && now - self.election.asked_at >= ASKED_AGAIN
+                && self.manual_failover.in_progress()
+                && now - self.election.request_time >= REQUEST_RETRY_INTERVAL
             {
                 return self.repeat_election(ctx, master);
             }
-            self.ask_again(ctx);
-            return self.cannot_fail_over(ctx, master, Obstacle::WaitingVotes);
+            self.resend_vote_request(ctx);
+            return self.cannot_fail_over(ctx, master, CantFailoverReason::WaitingVotes);
         }
         self.election_won(ctx);
     }
@@ -166,7 +166,7 @@ impl Bus {
     /// Returns this node's master if it needs to be replaced and this replica is allowed to do so
     /// (§8.2.1).
     pub(super) fn master_to_replace(&self, config: &Config) -> Option<PeerIx> {
-        let manual = self.manual_failover.may_go_on();
+        let manual = self.manual_failover.is_ready();
         if self.is_master() || (config.replica_no_failover && !manual) {
             return None;
         }
@@ -180,9 +180,9 @@ impl Bus {
     /// Returns true if the replica has been out of contact with its master for too long to be
     /// promoted (§8.2.2, §8.2.3).
     fn data_is_too_old(&self, ctx: &BusCtx<'_>) -> bool {
-        let matters = ctx.config.replica_validity_factor != 0;
+        let enabled = ctx.config.replica_validity_factor != 0;
         let (age, allowed) = self.data_age(ctx);
-        matters && !self.manual_failover.may_go_on() && age > allowed
+        enabled && !self.manual_failover.is_ready() && age > allowed
     }
 
     /// Returns true if the replica has never synced with its master and so must not fail over
@@ -211,7 +211,7 @@ impl Bus {
     pub(super) fn schedule_election(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         let (now, timing) = (ctx.now.millis(), ctx.config.timing());
         let (rank, shard_rank) = (self.rank(ctx, master), self.shard_rank(ctx));
-        let manual = self.manual_failover.runs();
+        let manual = self.manual_failover.in_progress();
         let is_empty = ctx.replication().rank_offset == 0;
         let election = &mut self.election;
         let jitter = election.draws.below(timing.election_jitter().0 as u32);
@@ -231,7 +231,7 @@ impl Bus {
             (election.rank, election.shard_rank) = (0, 0);
             self.todo.add(Todo::FAILOVER);
         }
-        self.ask_at_once_if_best(ctx, master, BusLine::BestReplica);
+        self.skip_delay_if_best(ctx, master, BusLine::BestReplica);
         let (delay, rank) = (self.election.time - now, self.election.rank);
         let shard_rank = self.election.shard_rank;
         self.election.delay = delay;
@@ -243,7 +243,7 @@ impl Bus {
 
     /// Skips the election delay if this is the best-ranked replica and all its siblings have seen
     /// the master fail.
-    fn ask_at_once_if_best(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx, line: BusLine<'_>) {
+    fn skip_delay_if_best(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx, line: BusLine<'_>) {
         let now = ctx.now.millis();
         if self.rules.version.has(Rule::BestReplicaAsksAtOnce)
             && self.election.time != now
@@ -262,14 +262,14 @@ impl Bus {
         }
         let valid = ctx.config.node_timeout.times(ctx.config.replica_validity_factor);
         let id = |ix| self.shard(ix).map(|shard| ctx.ids.id(shard));
-        let mine = id(self.myself);
+        let my_shard = id(self.myself);
         let goes_first = |&&ix: &&PeerIx| {
             let age = ctx.now.millis() - self.table.history(ix).fail_time;
             self.table.flags(ix).any(Flags::FAIL)
                 && self.owns_slots(ix)
                 && !self.table.replicas(ix).is_empty()
                 && (valid == Millis(0) || age <= valid)
-                && id(ix) < mine
+                && id(ix) < my_shard
         };
         self.table.order().iter().filter(goes_first).count() as u32
     }
@@ -280,15 +280,15 @@ impl Bus {
         if self.rules.defects.has(Defect::NoRanks) {
             return 0;
         }
-        let mine = ctx.replication().rank_offset;
+        let my_offset = ctx.replication().rank_offset;
         let table = &self.table;
         let others = table.replicas(master).iter().filter(|&&ix| ix != self.myself);
         let ahead = others.filter(|&&ix| {
-            let theirs = table.peer(ix).repl_offset;
-            let wins_tie = theirs == mine
+            let peer_offset = table.peer(ix).repl_offset;
+            let wins_tie = peer_offset == my_offset
                 && self.rules.version.has(Rule::TiesGoById)
                 && self.id_of(ctx.ids, ix) < self.id_of(ctx.ids, self.myself);
-            !table.flags(ix).any(Flags::NOFAILOVER) && (theirs > mine || wins_tie)
+            !table.flags(ix).any(Flags::NOFAILOVER) && (peer_offset > my_offset || wins_tie)
         });
         ahead.count() as u32
     }
@@ -307,19 +307,19 @@ impl Bus {
         let timing = ctx.config.timing();
         let (rank, shard_rank) = (self.rank(ctx, master), self.shard_rank(ctx));
         let election = &mut self.election;
-        let more = |new: u32, old: u32| i64::from(new) - i64::from(old);
-        let added = timing.rank_delay().times(more(rank, election.rank));
-        let waits = timing.shard_delay().times(more(shard_rank, election.shard_rank));
-        election.time = election.time + added + waits;
-        election.delay = election.delay + added + waits;
+        let delta = |new: u32, old: u32| i64::from(new) - i64::from(old);
+        let added = timing.rank_delay().times(delta(rank, election.rank));
+        let shard_added = timing.shard_delay().times(delta(shard_rank, election.shard_rank));
+        election.time = election.time + added + shard_added;
+        election.delay = election.delay + added + shard_added;
         (election.rank, election.shard_rank) = (rank, shard_rank);
         if added != Millis(0) {
             self.log(ctx, BusLine::RankRaised { rank, added });
         }
-        if waits != Millis(0) {
-            self.log(ctx, BusLine::ShardRankChanged { rank: shard_rank, added: waits });
+        if shard_added != Millis(0) {
+            self.log(ctx, BusLine::ShardRankChanged { rank: shard_rank, added: shard_added });
         }
-        self.ask_at_once_if_best(ctx, master, BusLine::NowBestReplica);
+        self.skip_delay_if_best(ctx, master, BusLine::NowBestReplica);
     }
 
     fn raise_rank(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
@@ -339,13 +339,13 @@ impl Bus {
     }
 
     /// Increments `currentEpoch` and broadcasts the vote request (§8.2.8, §4.6).
-    pub(super) fn ask_for_votes(&mut self, ctx: &mut BusCtx<'_>) {
-        self.leap(ctx, &[Rule::SuccessorsLeap, Rule::ElectionsComeFirst]);
+    pub(super) fn request_votes(&mut self, ctx: &mut BusCtx<'_>) {
+        self.skip_epochs(ctx, &[Rule::SuccessorsLeap, Rule::ElectionsComeFirst]);
         if !self.rules.defects.has(Defect::ElectionsKeepTheEpoch) {
             self.set_current_epoch(ctx, self.current_epoch.next());
         }
         self.election.epoch = self.current_epoch;
-        (self.election.asked, self.election.asked_at) = (true, ctx.now.millis());
+        (self.election.asked, self.election.request_time) = (true, ctx.now.millis());
         if self.rules.version.has(Rule::CandidatesHaveVoted) {
             self.last_vote_epoch = self.current_epoch;
         }
@@ -369,21 +369,21 @@ impl Bus {
     fn repeat_election(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         self.schedule_election(ctx, master);
         let election = &mut self.election;
-        let jitter = election.draws.below(ASKED_AGAIN.0 as u32);
+        let jitter = election.draws.below(REQUEST_RETRY_INTERVAL.0 as u32);
         election.time = ctx.now.millis() + Millis(jitter.into());
     }
 
     /// Resends the request to the nodes that have not voted (`requests-are-repeated`). Nothing is
     /// sent once the epoch has advanced, because the votes would belong to a different election.
-    pub(super) fn ask_again(&mut self, ctx: &mut BusCtx<'_>) {
+    pub(super) fn resend_vote_request(&mut self, ctx: &mut BusCtx<'_>) {
         let (now, election) = (ctx.now.millis(), &self.election);
         if !self.rules.version.has(Rule::RequestsAreRepeated)
             || election.epoch != self.current_epoch
-            || now - election.asked_at < ASKED_AGAIN
+            || now - election.request_time < REQUEST_RETRY_INTERVAL
         {
             return;
         }
-        self.election.asked_at = now;
+        self.election.request_time = now;
         let has_not_voted = |bus: &Bus, ix| !bus.election.votes.contains(&bus.table.node(ix));
         self.multicast(ctx, MessageType::AuthRequest, &Body::Empty, has_not_voted);
     }
@@ -400,47 +400,47 @@ impl Bus {
 
     /// Records why the failover cannot proceed and logs it at a limited rate
     /// (`clusterLogCantFailover`, §8.3b).
-    fn cannot_fail_over(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx, obstacle: Obstacle) {
+    fn cannot_fail_over(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx, reason: CantFailoverReason) {
         let seconds = ctx.now.secs();
         let election = &mut self.election;
         let release = ctx.config.version.release();
         let period =
-            if obstacle == Obstacle::DataAge { DATA_AGE_LOG_PERIOD } else { OBSTACLE_LOG_PERIOD };
+            if reason == CantFailoverReason::DataAge { DATA_AGE_LOG_PERIOD } else { CANT_FAILOVER_LOG_PERIOD };
         let recent = seconds - election.obstacle_logged < period.get(release);
-        let before = election.obstacle.replace(obstacle);
-        if before != Some(obstacle) {
-            self.report_obstacle(ctx, obstacle);
+        let before = election.obstacle.replace(reason);
+        if before != Some(reason) {
+            self.report_cant_failover(ctx, reason);
         } else if recent {
             return;
         }
         let failed = self.table.flags(master).any(Flags::FAIL);
         let since = ctx.now.millis() - self.table.history(master).fail_time;
-        let is_quiet = !LOGS_OBSTACLES_AT_ONCE.is_in(release);
-        if is_quiet && failed && since < ctx.config.node_timeout + OBSTACLE_QUIET {
+        let is_quiet = !LOGS_CANT_FAILOVER_AT_ONCE.is_in(release);
+        if is_quiet && failed && since < ctx.config.node_timeout + CANT_FAILOVER_LOG_DELAY {
             return;
         }
         self.election.obstacle_logged = seconds;
-        self.log(ctx, BusLine::NoFailover { why: obstacle });
-        let is_about_votes = matches!(obstacle, Obstacle::Expired | Obstacle::WaitingVotes);
-        if is_about_votes && release.names_nodes() {
+        self.log(ctx, BusLine::NoFailover { why: reason });
+        let is_about_votes = matches!(reason, CantFailoverReason::Expired | CantFailoverReason::WaitingVotes);
+        if is_about_votes && release.logs_node_names() {
             let (needed, votes) = (self.quorum(), self.election.vote_count());
             self.log(ctx, BusLine::VotesSoFar { needed, votes });
         }
     }
 
     /// Emits a notice with the details of a stale dataset or an expired election.
-    fn report_obstacle(&self, ctx: &mut BusCtx<'_>, obstacle: Obstacle) {
+    fn report_cant_failover(&self, ctx: &mut BusCtx<'_>, reason: CantFailoverReason) {
         let election = &self.election;
-        match obstacle {
-            Obstacle::DataAge => {
+        match reason {
+            CantFailoverReason::DataAge => {
                 let (age, allowed) = self.data_age(ctx);
                 ctx.out.notice(Notice::DataTooOld { age, allowed });
             }
-            Obstacle::Expired if election.asked => {
+            CantFailoverReason::Expired if election.asked => {
                 let (epoch, votes, needed) = (election.epoch, election.vote_count(), self.quorum());
                 ctx.out.notice(Notice::ElectionExpired { epoch, votes, needed });
             }
-            Obstacle::Expired | Obstacle::WaitingDelay | Obstacle::WaitingVotes => {}
+            CantFailoverReason::Expired | CantFailoverReason::WaitingDelay | CantFailoverReason::WaitingVotes => {}
         }
     }
 
@@ -459,8 +459,8 @@ impl Bus {
         self.then(ctx, move |bus, ctx| {
             let slots = std::sync::Arc::clone(&bus.table.peer(old).slots);
             bus.take_slots(&slots, me);
-            let is_ordered = !elected || bus.manual_failover.runs();
-            bus.taken_from = is_ordered.then_some(old);
+            let is_manual = !elected || bus.manual_failover.in_progress();
+            bus.takeover_target = is_manual.then_some(old);
             bus.update_state(ctx);
             ctx.decide(Decision::AbortInheritedMigrations);
         });
@@ -473,7 +473,7 @@ impl Bus {
                 false => bus.broadcast_pong(ctx, PongTo::All),
             }
             bus.reset_manual_failover(ctx);
-            bus.forget_election();
+            bus.reset_election();
         });
     }
 
@@ -481,9 +481,9 @@ impl Bus {
         let table = &self.table;
         let by = if elected {
             let from = ctx.ids.intern_group(&self.election.votes);
-            Mandate::Votes { from, needed: self.quorum() }
+            PromotionBasis::Votes { from, needed: self.quorum() }
         } else {
-            Mandate::Nobody
+            PromotionBasis::Nobody
         };
         let (over, epoch) = (table.node(old), table.peer(self.myself).config_epoch);
         ctx.out.notice(Notice::Promoted { over, epoch, by });

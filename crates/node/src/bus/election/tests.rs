@@ -6,14 +6,14 @@ use crate::wire::packet::MessageType;
 use sim_store::text::log::Level;
 
 /// Returns a converged cluster with three masters and `replicas` synced replicas.
-fn calm(replicas: usize, node_timeout: i64) -> Lab {
+fn converged(replicas: usize, node_timeout: i64) -> Lab {
     let mut lab = Lab::formed(3, replicas, node_timeout);
     lab.run(4_000);
     lab
 }
 
 /// Returns a node's log lines at `notice` level or above, starting at line index `from`.
-fn told(lab: &Lab, node: usize, from: usize) -> Vec<String> {
+fn log_since(lab: &Lab, node: usize, from: usize) -> Vec<String> {
     let lines = lab.lines[from..].iter();
     lines
         .filter(|line| line.node == node && line.level >= Level::Notice)
@@ -26,23 +26,23 @@ fn starting_with<'a>(lines: &'a [String], start: &str) -> Vec<&'a String> {
 }
 
 #[test]
-fn a_replica_of_a_failed_master_schedules_asks_and_wins_8_2() {
-    let mut lab = calm(3, 1_000);
+fn replica_of_failed_master_wins_election_8_2() {
+    let mut lab = converged(3, 1_000);
     let from = lab.lines.len();
     lab.kill(0);
     lab.run(5_000);
-    let lines = told(&lab, 3, from);
+    let lines = log_since(&lab, 3, from);
     let at = |start: &str| {
         let found = lines.iter().position(|line| line.starts_with(start));
         found.unwrap_or_else(|| panic!("no `{start}` in {lines:#?}"))
     };
     let fail = at("Cluster state changed: fail");
     let scheduled = at("Start of election delayed for ");
-    let asked = at("Starting a failover election for epoch 4.");
+    let requested = at("Starting a failover election for epoch 4.");
     let won = at("Failover election won: I'm the new master.");
     let epoch = at("configEpoch set to 4 after successful failover");
     let ok = at("Cluster state changed: ok");
-    assert!(fail < scheduled && scheduled < asked && asked < won && won < epoch && epoch < ok);
+    assert!(fail < scheduled && scheduled < requested && requested < won && won < epoch && epoch < ok);
     let new = lab.peer(1, 3);
     assert!(lab.node(1).bus.table.flags(new).is_master());
     assert_eq!(lab.node(1).bus.table.peer(new).slot_count, 5_461);
@@ -53,10 +53,10 @@ fn a_replica_of_a_failed_master_schedules_asks_and_wins_8_2() {
 }
 
 #[test]
-fn each_election_has_an_epoch_of_its_own_8_2_8() {
-    for (wrong, epoch) in [(false, Epoch(4)), (true, Epoch(3))] {
-        let mut lab = calm(3, 1_000);
-        lab.mislead(wrong.then_some(Defect::ElectionsKeepTheEpoch));
+fn election_increments_epoch_8_2_8() {
+    for (inject, epoch) in [(false, Epoch(4)), (true, Epoch(3))] {
+        let mut lab = converged(3, 1_000);
+        lab.inject_defects(inject.then_some(Defect::ElectionsKeepTheEpoch));
         lab.kill(0);
         lab.run_until(5_000, |lab| lab.node(3).bus.is_master());
         let me = lab.node(3).bus.myself;
@@ -65,10 +65,10 @@ fn each_election_has_an_epoch_of_its_own_8_2_8() {
 }
 
 #[test]
-fn an_election_waits_500_to_999_ms_and_for_the_cron_15_22() {
+fn election_delay_is_500_to_999_ms_15_22() {
     let mut delays = Vec::new();
     for seed in 0..20 {
-        let mut lab = calm(3, 1_000);
+        let mut lab = converged(3, 1_000);
         lab.node(3).bus.election.draws =
             sim_store::rng::Seed(seed).stream(sim_store::rng::Purpose::Election, 3, 0);
         lab.kill(0);
@@ -93,10 +93,10 @@ fn an_election_waits_500_to_999_ms_and_for_the_cron_15_22() {
 }
 
 #[test]
-fn whoever_knows_less_waits_a_second_for_each_better_one_8_3() {
-    let mut lab = calm(9, 1_000);
+fn rank_follows_replication_offset_8_3() {
+    let mut lab = converged(9, 1_000);
     for (replica, offset) in [(3, 100), (6, 50), (9, 10)] {
-        set_known(&mut lab, replica, offset);
+        set_offset(&mut lab, replica, offset);
     }
     lab.run(2_000);
     let from = lab.lines.len();
@@ -105,17 +105,17 @@ fn whoever_knows_less_waits_a_second_for_each_better_one_8_3() {
         lab.lines[from..].iter().filter(|l| l.text.starts_with("Start of election")).count() == 3
     });
     for (replica, rank, offset) in [(3, 0, 100), (6, 1, 50), (9, 2, 10)] {
-        let lines = told(&lab, replica, from);
+        let lines = log_since(&lab, replica, from);
         let line = starting_with(&lines, "Start of election")[0].clone();
         assert!(line.ends_with(&format!("(rank #{rank}, offset {offset}).")), "{line}");
     }
 }
 
 #[test]
-fn without_ranks_who_knows_less_does_not_wait_8_3() {
-    for (wrong, rank) in [(false, 1), (true, 0)] {
-        let mut lab = calm(6, 1_000);
-        lab.mislead(wrong.then_some(Defect::NoRanks));
+fn defect_disables_ranks_8_3() {
+    for (inject, rank) in [(false, 1), (true, 0)] {
+        let mut lab = converged(6, 1_000);
+        lab.inject_defects(inject.then_some(Defect::NoRanks));
         let (master, better) = (lab.peer(3, 0), lab.peer(3, 6));
         lab.node(3).bus.table.peer_mut(better).repl_offset = 1_000;
         assert_eq!(lab.on_bus(3, |bus, ctx| bus.rank(ctx, master)), rank);
@@ -123,7 +123,7 @@ fn without_ranks_who_knows_less_does_not_wait_8_3() {
 }
 
 /// Overrides the replication offset that a replica has processed.
-fn set_known(lab: &mut Lab, replica: usize, offset: u64) {
+fn set_offset(lab: &mut Lab, replica: usize, offset: u64) {
     use crate::replication::upstream::Upstream;
     let Upstream::Connected { known, .. } = &mut lab.node(replica).replication.upstream else {
         panic!("the replica is not connected")
@@ -132,32 +132,32 @@ fn set_known(lab: &mut Lab, replica: usize, offset: u64) {
 }
 
 #[test]
-fn replicas_that_know_the_same_have_the_same_rank_15_23() {
-    let mut lab = calm(6, 1_000);
+fn equal_offsets_give_equal_ranks_15_23() {
+    let mut lab = converged(6, 1_000);
     let from = lab.lines.len();
     lab.kill(0);
     lab.run(3_000);
     for replica in [3, 6] {
-        let lines = told(&lab, replica, from);
+        let lines = log_since(&lab, replica, from);
         assert!(starting_with(&lines, "Start of election")[0].contains("rank #0"));
     }
 }
 
 #[test]
-fn a_dead_replica_that_knew_more_still_costs_a_second_15_23() {
-    let mut lab = calm(6, 1_000);
-    set_known(&mut lab, 6, 500);
+fn dead_replica_still_counts_for_rank_15_23() {
+    let mut lab = converged(6, 1_000);
+    set_offset(&mut lab, 6, 500);
     lab.run(2_000);
     lab.kill(6);
     let from = lab.lines.len();
     lab.kill(0);
     lab.run(4_000);
-    assert!(starting_with(&told(&lab, 3, from), "Start of election")[0].contains("rank #1"));
+    assert!(starting_with(&log_since(&lab, 3, from), "Start of election")[0].contains("rank #1"));
 }
 
 #[test]
-fn a_rank_that_gets_worse_adds_delay_and_never_takes_it_away_8_2_5() {
-    let mut lab = calm(6, 1_000);
+fn rank_update_only_adds_delay_8_2_5() {
+    let mut lab = converged(6, 1_000);
     let from = lab.lines.len();
     lab.kill(0);
     lab.run_until(4_000, |lab| {
@@ -170,7 +170,7 @@ fn a_rank_that_gets_worse_adds_delay_and_never_takes_it_away_8_2_5() {
     lab.on_bus(3, Bus::failover_step);
     assert_eq!(lab.node(3).bus.election.time, before + Millis(1_000));
     let text = "Replica rank updated to #1, added 1000 milliseconds of delay.";
-    assert_eq!(starting_with(&told(&lab, 3, from), text).len(), 1);
+    assert_eq!(starting_with(&log_since(&lab, 3, from), text).len(), 1);
     lab.node(3).bus.table.peer_mut(other).repl_offset = 0;
     lab.on_bus(3, Bus::failover_step);
     assert_eq!(lab.node(3).bus.election.time, before + Millis(1_000));
@@ -185,21 +185,21 @@ fn a_replica_that_was_never_connected_does_not_fail_over_15_14() {
     lab.kill(0);
     let from = lab.lines.len();
     lab.run(12_000);
-    let lines = told(&lab, 3, from);
+    let lines = log_since(&lab, 3, from);
     assert!(starting_with(&lines, "Start of election").is_empty());
     let why = "Currently unable to failover: Disconnected from master for longer than allowed. \
                Please check the 'cluster-replica-validity-factor' configuration option.";
     assert_eq!(starting_with(&lines, why).len(), 1, "{lines:#?}");
     lab.node(3).config.replica_validity_factor = 0;
     lab.run(2_000);
-    assert_eq!(starting_with(&told(&lab, 3, from), "Start of election").len(), 1);
+    assert_eq!(starting_with(&log_since(&lab, 3, from), "Start of election").len(), 1);
 }
 
 #[test]
-fn an_epoch_is_saved_before_it_is_asked_for_votes_in_8_2_8() {
-    for (wrong, remembered) in [(false, Epoch(4)), (true, Epoch(3))] {
-        let mut lab = calm(3, 1_000);
-        lab.mislead(wrong.then_some(Defect::ElectionsAreNotSaved));
+fn epoch_is_saved_before_vote_request_8_2_8() {
+    for (inject, remembered) in [(false, Epoch(4)), (true, Epoch(3))] {
+        let mut lab = converged(3, 1_000);
+        lab.inject_defects(inject.then_some(Defect::ElectionsAreNotSaved));
         lab.kill(0);
         lab.run_until(4_000, |lab| {
             let master = lab.peer(3, 0);
@@ -214,8 +214,8 @@ fn an_epoch_is_saved_before_it_is_asked_for_votes_in_8_2_8() {
 }
 
 #[test]
-fn an_obstacle_is_not_told_until_a_timeout_and_5_s_after_the_failure_8_3b() {
-    let mut lab = calm(3, 2_000);
+fn cant_failover_log_is_delayed_8_3b() {
+    let mut lab = converged(3, 2_000);
     lab.node(3).replication.down_since = 0;
     lab.node(3).replication.upstream = crate::replication::upstream::Upstream::Waiting;
     lab.kill(0);
@@ -223,13 +223,13 @@ fn an_obstacle_is_not_told_until_a_timeout_and_5_s_after_the_failure_8_3b() {
     lab.run_until(20_000, |lab| lab.lines.iter().any(|line| line.text.starts_with(start)));
     let master = lab.peer(3, 0);
     let failed = lab.node(3).bus.table.history(master).fail_time;
-    let told = lab.now.millis() - failed;
-    assert!((7_000..=7_110).contains(&told.0), "{told}");
+    let elapsed = lab.now.millis() - failed;
+    assert!((7_000..=7_110).contains(&elapsed.0), "{elapsed}");
 }
 
 #[test]
-fn an_obstacle_is_told_again_every_300_s_8_3b() {
-    let mut lab = calm(3, 1_000);
+fn cant_failover_log_repeats_every_300_s_8_3b() {
+    let mut lab = converged(3, 1_000);
     lab.node(3).replication.down_since = 0;
     lab.node(3).replication.upstream = crate::replication::upstream::Upstream::Waiting;
     lab.kill(0);
@@ -243,13 +243,13 @@ fn an_obstacle_is_told_again_every_300_s_8_3b() {
 }
 
 #[test]
-fn a_replica_told_not_to_does_not_fail_over_8_2_1() {
-    let mut lab = calm(3, 1_000);
+fn no_failover_option_prevents_election_8_2_1() {
+    let mut lab = converged(3, 1_000);
     lab.node(3).config.replica_no_failover = true;
     lab.kill(0);
     let from = lab.lines.len();
     lab.run(8_000);
-    assert!(starting_with(&told(&lab, 3, from), "Start of election").is_empty());
+    assert!(starting_with(&log_since(&lab, 3, from), "Start of election").is_empty());
     assert_eq!(lab.node(3).bus.election.obstacle, None);
     let replica = lab.peer(1, 3);
     assert!(lab.node(1).bus.table.flags(replica).any(Flags::NOFAILOVER), "peers should see the flag");
@@ -257,22 +257,22 @@ fn a_replica_told_not_to_does_not_fail_over_8_2_1() {
 
 #[test]
 fn a_master_without_slots_is_not_replaced_8_2_1() {
-    let mut lab = calm(3, 1_000);
-    let (gone, heir) = (lab.peer(3, 0), lab.peer(3, 1));
-    let slots: Vec<_> = lab.node(3).bus.table.peer(gone).slots.iter().collect();
+    let mut lab = converged(3, 1_000);
+    let (failed, new_owner) = (lab.peer(3, 0), lab.peer(3, 1));
+    let slots: Vec<_> = lab.node(3).bus.table.peer(failed).slots.iter().collect();
     for slot in slots {
         lab.node(3).bus.del_slot(slot);
-        lab.node(3).bus.add_slot(slot, heir);
+        lab.node(3).bus.add_slot(slot, new_owner);
     }
-    lab.node(3).bus.table.set_flags(gone, Flags::FAIL);
+    lab.node(3).bus.table.set_flags(failed, Flags::FAIL);
     let from = lab.lines.len();
     lab.on_bus(3, Bus::failover_step);
-    assert!(starting_with(&told(&lab, 3, from), "Start of election").is_empty());
+    assert!(starting_with(&log_since(&lab, 3, from), "Start of election").is_empty());
 }
 
 #[test]
-fn without_a_majority_votes_are_asked_for_again_every_4_timeouts_8_2() {
-    let mut lab = calm(3, 1_000);
+fn election_retries_every_4_timeouts_8_2() {
+    let mut lab = converged(3, 1_000);
     lab.kill(0);
     lab.run_until(4_000, |lab| {
         let master = lab.peer(3, 0);
@@ -293,7 +293,7 @@ fn without_a_majority_votes_are_asked_for_again_every_4_timeouts_8_2() {
         // The retry comes 4 s after the scheduled start, which is up to 1 s after the log line.
         assert!((4_500..=5_100).contains(&(pair[1] - pair[0]).0), "{times:?}");
     }
-    let lines = told(&lab, 3, from);
+    let lines = log_since(&lab, 3, from);
     let text = "Currently unable to failover: Waiting for votes, but majority still not reached.";
     assert!(!starting_with(&lines, text).is_empty());
     let text = "Currently unable to failover: Failover attempt expired.";
@@ -302,8 +302,8 @@ fn without_a_majority_votes_are_asked_for_again_every_4_timeouts_8_2() {
 }
 
 #[test]
-fn stale_votes_win_the_next_election_at_once_with_the_old_epoch_15_11() {
-    let mut lab = calm(3, 1_000);
+fn stale_votes_win_next_election_15_11() {
+    let mut lab = converged(3, 1_000);
     lab.kill(0);
     lab.run_until(5_000, |lab| lab.node(3).bus.is_master());
     let won = lab.node(3).bus.election.time;
@@ -320,7 +320,7 @@ fn stale_votes_win_the_next_election_at_once_with_the_old_epoch_15_11() {
     let from = lab.lines.len();
     lab.sent.clear();
     lab.on_bus(3, Bus::failover_step);
-    let lines = told(&lab, 3, from);
+    let lines = log_since(&lab, 3, from);
     assert!(lines[0].starts_with("Failover election won"), "{lines:#?}");
     assert!(starting_with(&lines, "configEpoch set to").is_empty(), "the old epoch should be reused");
     assert!(lab.sent.iter().all(|sent| sent.packet.kind != MessageType::AuthRequest));

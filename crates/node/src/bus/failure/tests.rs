@@ -7,7 +7,7 @@ use sim_store::rules::Version;
 use sim_store::text::log::Level;
 
 /// Builds a PING from `by` that gossips `about` as PFAIL.
-fn accusation(lab: &mut Lab, by: usize, about: usize) -> Box<Packet> {
+fn pfail_gossip(lab: &mut Lab, by: usize, about: usize) -> Box<Packet> {
     let mut ping = lab.message(by, MessageType::Ping);
     let entry = lab.gossip(about, Flags::MASTER | Flags::PFAIL);
     ping.gossip.push(entry);
@@ -38,7 +38,7 @@ fn a_silent_node_is_suspected_after_a_timeout_6_1() {
 }
 
 #[test]
-fn a_peer_that_can_reach_me_is_never_pfail_6_1() {
+fn inbound_traffic_prevents_pfail_6_1() {
     let mut lab = Lab::formed(3, 0, 1_000);
     lab.run(2_000);
     let peer = lab.peer(0, 2);
@@ -46,7 +46,7 @@ fn a_peer_that_can_reach_me_is_never_pfail_6_1() {
     lab.cut.insert((0, 2));
     for _ in 0..100 {
         let pong = lab.message(2, MessageType::Pong);
-        lab.hear(0, 1, &pong);
+        lab.deliver(0, 1, &pong);
         lab.run(100);
         assert!(!lab.node(0).bus.table.flags(peer).is_failing());
     }
@@ -54,33 +54,33 @@ fn a_peer_that_can_reach_me_is_never_pfail_6_1() {
 }
 
 #[test]
-fn the_suspicion_of_one_is_not_enough_6_3() {
-    for wrong in [false, true] {
+fn one_suspicion_is_not_a_quorum_6_3() {
+    for inject in [false, true] {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(2_000);
-        lab.mislead(wrong.then_some(Defect::PfailIsFail));
+        lab.inject_defects(inject.then_some(Defect::PfailIsFail));
         lab.cut.extend([(0, 2), (2, 0)]);
         lab.run(5_000);
         for (at, suspects) in [(0, true), (1, false)] {
             let peer = lab.peer(at, 2);
             let flags = lab.node(at).bus.table.flags(peer);
-            assert_eq!(flags.any(Flags::FAIL), wrong, "{at}");
-            assert_eq!(flags.any(Flags::PFAIL), suspects && !wrong, "{at}");
+            assert_eq!(flags.any(Flags::FAIL), inject, "{at}");
+            assert_eq!(flags.any(Flags::PFAIL), suspects && !inject, "{at}");
         }
     }
 }
 
 #[test]
-fn a_majority_of_masters_makes_it_fail_6_3() {
+fn pfail_becomes_fail_at_quorum_6_3() {
     let mut lab = Lab::formed(5, 0, 15_000);
     lab.run(3_000);
     let peer = suspect(&mut lab, 0, 4);
-    lab.forget_records();
-    let ping = accusation(&mut lab, 1, 4);
-    lab.hear(0, 1, &ping);
+    lab.clear_records();
+    let ping = pfail_gossip(&mut lab, 1, 4);
+    lab.deliver(0, 1, &ping);
     assert!(lab.node(0).bus.table.flags(peer).any(Flags::PFAIL), "two of five is not a quorum");
-    let ping = accusation(&mut lab, 2, 4);
-    lab.hear(0, 2, &ping);
+    let ping = pfail_gossip(&mut lab, 2, 4);
+    lab.deliver(0, 2, &ping);
     let flags = lab.node(0).bus.table.flags(peer);
     assert!(flags.any(Flags::FAIL) && !flags.any(Flags::PFAIL));
     assert!(lab.logged(0, &format!("Marking node {} as failing (quorum reached).", id(4))));
@@ -92,13 +92,13 @@ fn a_majority_of_masters_makes_it_fail_6_3() {
 }
 
 #[test]
-fn who_is_not_suspected_by_me_does_not_fail_6_3() {
+fn fail_requires_local_pfail_6_3() {
     let mut lab = Lab::formed(3, 0, 15_000);
     lab.run(3_000);
     for by in [0, 1] {
-        let ping = accusation(&mut lab, by, 2);
+        let ping = pfail_gossip(&mut lab, by, 2);
         if by == 1 {
-            lab.hear(0, by, &ping);
+            lab.deliver(0, by, &ping);
         }
     }
     let peer = lab.peer(0, 2);
@@ -106,79 +106,79 @@ fn who_is_not_suspected_by_me_does_not_fail_6_3() {
 }
 
 #[test]
-fn a_replica_can_count_the_votes_but_has_none_6_3() {
+fn replica_counts_reports_but_not_itself_6_3() {
     let mut lab = Lab::formed(3, 1, 15_000);
     lab.run(3_000);
     let peer = suspect(&mut lab, 3, 2);
-    let ping = accusation(&mut lab, 0, 2);
-    lab.hear(3, 0, &ping);
+    let ping = pfail_gossip(&mut lab, 0, 2);
+    lab.deliver(3, 0, &ping);
     assert!(lab.node(3).bus.table.flags(peer).any(Flags::PFAIL), "one of three is not a quorum");
-    let ping = accusation(&mut lab, 1, 2);
-    lab.hear(3, 1, &ping);
+    let ping = pfail_gossip(&mut lab, 1, 2);
+    lab.deliver(3, 1, &ping);
     assert!(lab.node(3).bus.table.flags(peer).any(Flags::FAIL));
 }
 
 #[test]
-fn the_word_of_a_replica_does_not_count_5_9_2() {
-    for wrong in [false, true] {
+fn reports_from_replicas_are_ignored_5_9_2() {
+    for inject in [false, true] {
         let mut lab = Lab::formed(3, 1, 15_000);
         lab.run(3_000);
-        lab.mislead(wrong.then_some(Defect::ReplicasReportFailures));
+        lab.inject_defects(inject.then_some(Defect::ReplicasReportFailures));
         let peer = suspect(&mut lab, 0, 2);
-        let ping = accusation(&mut lab, 3, 2);
-        lab.hear(0, 3, &ping);
-        assert_eq!(lab.node(0).bus.table.fail_reports(peer).len(), usize::from(wrong));
-        assert_eq!(lab.node(0).bus.table.flags(peer).any(Flags::FAIL), wrong);
+        let ping = pfail_gossip(&mut lab, 3, 2);
+        lab.deliver(0, 3, &ping);
+        assert_eq!(lab.node(0).bus.table.fail_reports(peer).len(), usize::from(inject));
+        assert_eq!(lab.node(0).bus.table.flags(peer).any(Flags::FAIL), inject);
     }
 }
 
 /// Observed on Valkey 8.1.8 and 9.1.2: after a takeover, the demoted master repeats the report that
 /// it made as a master.
 #[test]
-fn since_valkey_9_the_word_of_a_replica_is_a_reason_to_count_again() {
+fn replica_report_triggers_quorum_check_since_valkey_9() {
     for (version, fails) in [("valkey-8.1", false), ("valkey-9.1", true)] {
         let mut lab = Lab::formed(3, 1, 3_000);
-        lab.follow_version(Version::named(version).unwrap());
+        lab.set_version(Version::named(version).unwrap());
         lab.run(300);
         let peer = suspect(&mut lab, 3, 1);
-        let of_a_master = accusation(&mut lab, 0, 1);
-        lab.hear(3, 0, &of_a_master);
+        let from_master = pfail_gossip(&mut lab, 0, 1);
+        lab.deliver(3, 0, &from_master);
         assert!(!lab.node(3).bus.table.flags(peer).any(Flags::FAIL), "a replica has no vote");
         lab.ask(3, "CLUSTER FAILOVER TAKEOVER");
         lab.run(1);
         suspect(&mut lab, 3, 1);
-        let of_a_replica = accusation(&mut lab, 0, 1);
-        lab.hear(3, 0, &of_a_replica);
+        let from_replica = pfail_gossip(&mut lab, 0, 1);
+        lab.deliver(3, 0, &from_replica);
         assert_eq!(lab.node(3).bus.table.flags(peer).any(Flags::FAIL), fails, "{version}");
     }
 }
 
 #[test]
-fn who_finds_out_that_a_node_has_failed_tells_everybody_6_3() {
-    let told = [(None, [true, true]), (Some(Defect::FailIsNotTold), [false, false])];
-    for (defect, expected) in told {
-        let tells = [0, 5].map(|finder| {
+fn fail_is_broadcast_at_quorum_6_3() {
+    let cases = [(None, [true, true]), (Some(Defect::FailIsNotTold), [false, false])];
+    for (defect, expected) in cases {
+        let broadcasts = [0, 5].map(|finder| {
             let mut lab = Lab::formed(4, 4, 15_000);
             lab.run(3_000);
-            lab.mislead(defect);
+            lab.inject_defects(defect);
             let peer = suspect(&mut lab, finder, 3);
             for by in [1, 2, 0].into_iter().filter(|&by| by != finder) {
-                let ping = accusation(&mut lab, by, 3);
-                lab.hear(finder, by, &ping);
+                let ping = pfail_gossip(&mut lab, by, 3);
+                lab.deliver(finder, by, &ping);
             }
             assert!(lab.node(finder).bus.table.flags(peer).any(Flags::FAIL));
             lab.count(finder, 1, MessageType::Fail) == 1
         });
-        assert_eq!(tells, expected, "{defect:?}");
+        assert_eq!(broadcasts, expected, "{defect:?}");
     }
 }
 
 #[test]
-fn a_report_is_renewed_taken_back_or_expires_6_4() {
+fn reports_are_refreshed_removed_and_expired_6_4() {
     let mut lab = Lab::formed(5, 0, 3_000);
     lab.run(3_000);
     let (peer, a, b) = (lab.peer(0, 4), lab.peer(0, 1), lab.peer(0, 2));
-    lab.forget_records();
+    lab.clear_records();
     let reports = |lab: &mut Lab| lab.on_bus(0, |bus, ctx| bus.failure_report_count(ctx, peer));
     lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, a, peer, true));
     lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, b, peer, true));
@@ -196,10 +196,10 @@ fn a_report_is_renewed_taken_back_or_expires_6_4() {
 }
 
 #[test]
-fn a_report_that_does_not_expire_counts_for_ever_6_4() {
+fn defect_keeps_reports_forever_6_4() {
     let mut lab = Lab::formed(5, 0, 3_000);
     lab.run(3_000);
-    lab.mislead([Defect::ReportsNeverExpire]);
+    lab.inject_defects([Defect::ReportsNeverExpire]);
     let (peer, by) = (lab.peer(0, 4), lab.peer(0, 1));
     lab.isolate(0);
     lab.on_bus(0, |bus, ctx| bus.update_failure_report(ctx, by, peer, true));
@@ -208,41 +208,41 @@ fn a_report_that_does_not_expire_counts_for_ever_6_4() {
 }
 
 #[test]
-fn a_fail_message_is_believed_at_once_5_10() {
+fn fail_message_applies_immediately_5_10() {
     let mut lab = Lab::formed(3, 0, 15_000);
     lab.run(3_000);
-    lab.forget_records();
+    lab.clear_records();
     let mut fail = lab.message(1, MessageType::Fail);
     fail.body = Body::Fail(lab.ids.intern(id(2)));
-    lab.hear(0, 1, &fail);
+    lab.deliver(0, 1, &fail);
     let peer = lab.peer(0, 2);
     assert!(lab.node(0).bus.table.flags(peer).any(Flags::FAIL));
     let noticed = lab.notices.iter().filter(|(node, _)| *node == 0);
     assert!(noticed.clone().any(|(_, notice)| matches!(notice, Notice::Fail { .. })));
-    lab.forget_records();
-    lab.hear(0, 1, &fail);
+    lab.clear_records();
+    lab.deliver(0, 1, &fail);
     assert!(lab.lines.iter().all(|line| line.level < Level::Notice), "a repeated FAIL should not be logged");
 }
 
 #[test]
-fn nobody_believes_that_he_fails_himself_5_10() {
+fn fail_message_about_myself_is_ignored_5_10() {
     let mut lab = Lab::formed(3, 0, 15_000);
     lab.run(3_000);
     let mut fail = lab.message(1, MessageType::Fail);
     fail.body = Body::Fail(lab.ids.intern(id(0)));
-    lab.hear(0, 1, &fail);
+    lab.deliver(0, 1, &fail);
     let me = lab.peer(0, 0);
     assert!(!lab.node(0).bus.table.flags(me).is_failing());
 }
 
 #[test]
-fn a_fail_message_of_a_stranger_is_ignored_5_10() {
+fn fail_message_from_unknown_node_is_ignored_5_10() {
     let mut lab = Lab::formed(3, 0, 15_000);
     lab.run(3_000);
     let mut fail = lab.message(1, MessageType::Fail);
     fail.sender = lab.ids.intern(id(77));
     fail.body = Body::Fail(lab.ids.intern(id(2)));
-    lab.hear(0, 1, &fail);
+    lab.deliver(0, 1, &fail);
     let text = format!("Ignoring FAIL message from unknown node {} about {}", id(77), id(2));
     assert!(lab.logged(0, &text));
     let peer = lab.peer(0, 2);
@@ -250,22 +250,22 @@ fn a_fail_message_of_a_stranger_is_ignored_5_10() {
 }
 
 #[test]
-fn suspicion_ends_with_an_answer_without_a_word_5_6_3() {
+fn pong_clears_pfail_silently_5_6_3() {
     let mut lab = Lab::formed(3, 0, 3_000);
     lab.run(3_000);
     let peer = suspect(&mut lab, 0, 2);
-    lab.forget_records();
+    lab.clear_records();
     let pong = lab.message(2, MessageType::Pong);
-    lab.hear(0, 2, &pong);
+    lab.deliver(0, 2, &pong);
     assert!(lab.node(0).bus.table.flags(peer).any(Flags::PFAIL), "only a PONG on the outbound link should clear PFAIL");
-    lab.hear_on_own_link(0, 2, &pong);
+    lab.deliver_as_reply(0, 2, &pong);
     assert!(!lab.node(0).bus.table.flags(peer).is_failing());
     assert!(lab.lines.iter().all(|line| line.level < Level::Verbose));
     assert_eq!(lab.saves, [(0, false)]);
 }
 
 #[test]
-fn fail_is_cleared_at_once_for_who_serves_nothing_6_5_1() {
+fn fail_clears_immediately_without_slots_6_5_1() {
     let mut lab = Lab::formed(3, 1, 15_000);
     lab.run(3_000);
     let replica = lab.peer(0, 3);
@@ -274,7 +274,7 @@ fn fail_is_cleared_at_once_for_who_serves_nothing_6_5_1() {
     for (ix, node, word) in [(replica, 3, "replica"), (slotless, 1, "master without slots")] {
         lab.node(0).bus.table.set_flags(ix, Flags::FAIL);
         let pong = lab.message(node, MessageType::Pong);
-        lab.hear_on_own_link(0, node, &pong);
+        lab.deliver_as_reply(0, node, &pong);
         let text = format!("Clear FAIL state for node {}: {word} is reachable again.", id(node));
         assert!(lab.logged(0, &text));
         assert!(!lab.node(0).bus.table.flags(ix).is_failing());
@@ -299,15 +299,15 @@ fn fail_of_a_master_with_slots_lasts_two_timeouts_6_5_2() {
 }
 
 #[test]
-fn fail_of_a_master_with_slots_ends_unless_that_is_forgotten_6_5_2() {
-    for wrong in [false, true] {
+fn defect_keeps_master_in_fail_6_5_2() {
+    for inject in [false, true] {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(3_000);
-        lab.mislead(wrong.then_some(Defect::FailNeverEnds));
+        lab.inject_defects(inject.then_some(Defect::FailNeverEnds));
         let peer = lab.peer(0, 2);
         lab.act(0, |node, ctx| node.bus.set_fail(ctx, peer));
         lab.run(20_000);
-        assert_eq!(lab.node(0).bus.table.flags(peer).any(Flags::FAIL), wrong);
+        assert_eq!(lab.node(0).bus.table.flags(peer).any(Flags::FAIL), inject);
     }
 }
 
@@ -346,7 +346,7 @@ fn replicas_of_the_only_master_never_mark_it_6_3_1() {
 }
 
 #[test]
-fn fail_takes_the_place_of_suspicion_which_does_not_come_back_2_2_4() {
+fn clearing_fail_does_not_restore_pfail_2_2_4() {
     let mut lab = Lab::formed(3, 1, 15_000);
     lab.run(3_000);
     let replica = lab.peer(0, 3);
@@ -354,27 +354,27 @@ fn fail_takes_the_place_of_suspicion_which_does_not_come_back_2_2_4() {
     lab.act(0, |node, ctx| node.bus.set_fail(ctx, replica));
     assert_eq!(lab.node(0).bus.table.flags(replica), Flags::REPLICA | Flags::FAIL);
     let pong = lab.message(3, MessageType::Pong);
-    lab.hear_on_own_link(0, 3, &pong);
+    lab.deliver_as_reply(0, 3, &pong);
     assert_eq!(lab.node(0).bus.table.flags(replica), Flags::REPLICA);
 }
 
 #[test]
-fn who_was_in_a_minority_may_report_no_failure() {
+fn recently_isolated_node_gossips_no_pfail() {
     for (version, reports) in [
         (Version::default(), true),
         (Version::default().with(Rule::MinoritiesDecideNothing), false),
     ] {
         let mut lab = Lab::formed(3, 0, 1_000);
         lab.run(4_000);
-        lab.follow_version(version);
+        lab.set_version(version);
         let (suspect, other) = (lab.peer(0, 1), lab.peer(0, 2));
         lab.node(0).bus.table.set_flags(suspect, Flags::PFAIL);
         (lab.node(0).bus.pfail_nodes, lab.node(0).bus.among_minority) = (1, lab.now.millis());
-        lab.forget_records();
+        lab.clear_records();
         let link = lab.node(0).bus.table.link(other).unwrap();
         lab.on_bus(0, |bus, ctx| bus.send_heartbeat(ctx, link, Some(other), MessageType::Ping));
-        let told = lab.sent.iter().filter(|sent| (sent.from, sent.to) == (0, 2));
-        let mut told = told.flat_map(|sent| sent.packet.gossip.full());
-        assert_eq!(told.any(|gossip| gossip.flags.any(Flags::PFAIL)), reports);
+        let packets = lab.sent.iter().filter(|sent| (sent.from, sent.to) == (0, 2));
+        let mut entries = packets.flat_map(|sent| sent.packet.gossip.full());
+        assert_eq!(entries.any(|gossip| gossip.flags.any(Flags::PFAIL)), reports);
     }
 }

@@ -53,23 +53,23 @@ enum FailoverStart {
 
 impl ManualFailover {
     #[must_use]
-    pub fn runs(&self) -> bool {
+    pub fn in_progress(&self) -> bool {
         !self.end.is_never()
     }
 
     /// Returns true if a manual failover is in progress and its election may start.
     #[must_use]
-    pub fn may_go_on(&self) -> bool {
-        self.runs() && self.can_start
+    pub fn is_ready(&self) -> bool {
+        self.in_progress() && self.can_start
     }
 }
 
 impl Bus {
     /// Returns the replica that this master is handing over to. The cron pings it on every run so
     /// that it receives the paused offset promptly (§7.4.4).
-    pub(super) fn successor(&self) -> Option<PeerIx> {
+    pub(super) fn manual_failover_replica(&self) -> Option<PeerIx> {
         let manual = self.manual_failover;
-        manual.replica.filter(|_| manual.runs() && self.is_master())
+        manual.replica.filter(|_| manual.in_progress() && self.is_master())
     }
 
     /// Starts `CLUSTER FAILOVER` for `client`, or returns an error reply if a precondition fails
@@ -91,7 +91,7 @@ impl Bus {
         }
         let link = self.table.link(master);
         let reachable = link.filter(|_| !self.table.flags(master).any(Flags::FAIL));
-        let way = match (mode, reachable) {
+        let start = match (mode, reachable) {
             (FailoverMode::Takeover, _) => FailoverStart::TakeOver,
             (FailoverMode::Force | FailoverMode::ForcedByMaster, _) => FailoverStart::Force,
             (FailoverMode::Agreed, Some(_))
@@ -106,7 +106,7 @@ impl Bus {
         };
         self.reset_manual_failover(ctx);
         self.then_with(ctx, client, move |bus, ctx, client| {
-            bus.begin_failover(ctx, mode, way, client)
+            bus.begin_failover(ctx, mode, start, client)
         });
         Reply::ok()
     }
@@ -115,11 +115,11 @@ impl Bus {
         &mut self,
         ctx: &mut BusCtx<'_>,
         mode: FailoverMode,
-        way: FailoverStart,
+        start: FailoverStart,
         client: &str,
     ) {
         self.manual_failover.end = ctx.now.millis() + ctx.config.timing().manual_failover();
-        let line = match way {
+        let line = match start {
             FailoverStart::TakeOver => BusLine::TakesOver { client },
             FailoverStart::Ask(_) => BusLine::FailoverAccepted { client },
             FailoverStart::Force if mode == FailoverMode::ForcedByMaster => {
@@ -128,9 +128,9 @@ impl Bus {
             FailoverStart::Force => BusLine::ForceAccepted { client },
         };
         self.log(ctx, line);
-        match way {
+        match start {
             FailoverStart::TakeOver => {
-                self.leap(ctx, &[Rule::SuccessorsLeap, Rule::ElectionsComeFirst]);
+                self.skip_epochs(ctx, &[Rule::SuccessorsLeap, Rule::ElectionsComeFirst]);
                 self.bump_epoch_without_consensus(ctx);
                 self.replace_my_master(ctx, false);
             }
@@ -143,7 +143,7 @@ impl Bus {
     }
 
     /// Handles MFSTART by pausing writes and sending the replication offset to the replica (§5.10).
-    pub(super) fn manual_failover_asked(
+    pub(super) fn receive_mfstart(
         &mut self,
         ctx: &mut BusCtx<'_>,
         link: LinkId,
@@ -173,7 +173,7 @@ impl Bus {
         from: PeerIx,
         packet: &Packet,
     ) {
-        let awaited = self.manual_failover.runs()
+        let awaited = self.manual_failover.in_progress()
             && self.manual_failover.master_offset.is_none()
             && !self.is_master()
             && self.my_master() == Some(from);
@@ -190,7 +190,7 @@ impl Bus {
     /// (`clusterHandleManualFailover`, §8.5.6).
     pub(super) fn manual_failover_step(&mut self, ctx: &mut BusCtx<'_>) {
         let manual = self.manual_failover;
-        if !manual.runs() || manual.can_start {
+        if !manual.in_progress() || manual.can_start {
             return;
         }
         let Some(goal) = manual.master_offset else { return };
@@ -211,7 +211,7 @@ impl Bus {
     /// Aborts a manual failover that has passed its deadline (§7.6).
     pub(super) fn time_out_manual_failover(&mut self, ctx: &mut BusCtx<'_>) {
         let manual = self.manual_failover;
-        if manual.runs() && manual.end < ctx.now.millis() {
+        if manual.in_progress() && manual.end < ctx.now.millis() {
             self.log(ctx, BusLine::FailoverTimedOut);
             self.reset_manual_failover(ctx);
         }
@@ -220,7 +220,7 @@ impl Bus {
     /// Clears the manual failover state (§8.5.8). In Redis 6.2.3, clients stay paused until the
     /// pause expires.
     pub(super) fn reset_manual_failover(&mut self, ctx: &mut BusCtx<'_>) {
-        if self.manual_failover.runs() {
+        if self.manual_failover.in_progress() {
             ctx.decide(Decision::ExpirePause);
         }
         if self.manual_failover.replica.is_some() && self.rules.version.has(Rule::FailoverPauseEnds)

@@ -2,13 +2,13 @@
 
 use super::*;
 use crate::clients::client::Pause;
-use crate::effect::notice::Order;
+use crate::effect::notice::AdminCommand;
 use crate::lab::{Lab, id};
 use crate::wire::packet::Epoch;
 use sim_store::rules::Version;
 use sim_store::text::log::Level;
 
-fn calm() -> Lab {
+fn converged() -> Lab {
     let mut lab = Lab::formed(3, 3, 2_000);
     lab.run(12_000);
     lab
@@ -20,7 +20,7 @@ fn fail_over(lab: &mut Lab, replica: usize, mode: FailoverMode) -> Reply {
 
 /// Returns a node's log lines at `notice` level or above since line `from`, excluding those about
 /// replication.
-fn told(lab: &Lab, node: usize, from: usize) -> Vec<String> {
+fn log_since(lab: &Lab, node: usize, from: usize) -> Vec<String> {
     let about_replication = [
         "MASTER <-> REPLICA",
         "Connecting",
@@ -46,26 +46,26 @@ fn told(lab: &Lab, node: usize, from: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_replica_that_lacks_something_waits_for_it_8_5_6() {
-    for wrong in [false, true] {
-        let mut lab = calm();
-        lab.mislead(wrong.then_some(Defect::ManualFailoversDoNotWait));
+fn lagging_replica_delays_failover_8_5_6() {
+    for inject in [false, true] {
+        let mut lab = converged();
+        lab.inject_defects(inject.then_some(Defect::ManualFailoversDoNotWait));
         lab.node(1).replication.history.offset += 100;
         fail_over(&mut lab, 4, FailoverMode::Agreed);
-        assert_eq!(lab.node(1).clients_paused(), !wrong);
+        assert_eq!(lab.node(1).clients_paused(), !inject);
         lab.run(300);
-        assert_eq!(lab.node(4).bus.is_master(), wrong);
+        assert_eq!(lab.node(4).bus.is_master(), inject);
     }
 }
 
 #[test]
-fn the_whole_of_a_manual_failover_takes_no_cron_8_5_7() {
-    let mut lab = calm();
+fn manual_failover_completes_between_crons_8_5_7() {
+    let mut lab = converged();
     let (from, start) = (lab.lines.len(), lab.now);
     assert_eq!(fail_over(&mut lab, 4, FailoverMode::Agreed), Reply::ok());
     assert_eq!(lab.now, start, "the failover should complete between two cron runs");
     assert_eq!(
-        told(&lab, 4, from),
+        log_since(&lab, 4, from),
         [
             "Manual failover user request accepted.",
             "Received replication offset for paused master manual failover: 14",
@@ -79,7 +79,7 @@ fn the_whole_of_a_manual_failover_takes_no_cron_8_5_7() {
     );
     let granted = format!("Failover auth granted to {} for epoch 4", id(4));
     assert_eq!(
-        told(&lab, 1, from),
+        log_since(&lab, 1, from),
         [
             format!("Manual failover requested by replica {}.", id(4)),
             granted.clone(),
@@ -90,14 +90,14 @@ fn the_whole_of_a_manual_failover_takes_no_cron_8_5_7() {
         ],
         "the paused master should also vote"
     );
-    assert_eq!(told(&lab, 0, from), [granted]);
+    assert_eq!(log_since(&lab, 0, from), [granted]);
     assert_eq!(lab.node(1).bus.my_master(), lab.find(1, 4));
-    assert!(!lab.node(4).bus.manual_failover.runs());
+    assert!(!lab.node(4).bus.manual_failover.in_progress());
 }
 
 #[test]
 fn only_a_replica_that_knows_its_master_can_fail_over_9_15() {
-    let mut lab = calm();
+    let mut lab = converged();
     let error = |reply: Reply| reply.error().unwrap_or_default().to_owned();
     assert_eq!(
         error(fail_over(&mut lab, 1, FailoverMode::Force)),
@@ -121,7 +121,7 @@ fn only_a_replica_that_knows_its_master_can_fail_over_9_15() {
 
 #[test]
 fn force_waits_for_the_next_cron_15_31() {
-    let mut lab = calm();
+    let mut lab = converged();
     let start = lab.now;
     assert_eq!(fail_over(&mut lab, 4, FailoverMode::Force), Reply::ok());
     assert!(!lab.node(4).bus.is_master(), "OK should only mean that the failover has started");
@@ -131,8 +131,8 @@ fn force_waits_for_the_next_cron_15_31() {
 }
 
 #[test]
-fn takeover_asks_nobody_and_bumps_the_epoch_if_it_is_not_the_greatest_15_31() {
-    let mut lab = calm();
+fn takeover_skips_election_and_bumps_epoch_15_31() {
+    let mut lab = converged();
     fail_over(&mut lab, 4, FailoverMode::Takeover);
     assert!(lab.node(4).bus.is_master(), "the takeover should be immediate");
     assert_eq!(lab.count(4, 0, MessageType::AuthRequest), 0);
@@ -140,18 +140,18 @@ fn takeover_asks_nobody_and_bumps_the_epoch_if_it_is_not_the_greatest_15_31() {
     assert_eq!(lab.node(4).bus.table.peer(me).config_epoch, Epoch(4));
     assert!(lab.logged(4, "New configEpoch set to 4"));
 
-    let mut lab = calm();
+    let mut lab = converged();
     let me = lab.node(4).bus.myself;
     lab.node(4).bus.table.peer_mut(me).config_epoch = Epoch(3);
     let from = lab.lines.len();
     fail_over(&mut lab, 4, FailoverMode::Takeover);
     assert_eq!(lab.node(4).bus.table.peer(me).config_epoch, Epoch(3), "the highest epoch should not be bumped");
-    assert_eq!(told(&lab, 4, from), ["Taking over the master (user request)."]);
+    assert_eq!(log_since(&lab, 4, from), ["Taking over the master (user request)."]);
 }
 
 #[test]
 fn a_replica_that_lags_waits_for_the_end_of_the_stream_8_5_6() {
-    let mut lab = calm();
+    let mut lab = converged();
     lab.node(1).replication.history.offset += 100;
     lab.on_bus(4, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
     assert_eq!(lab.node(4).bus.manual_failover.master_offset, Some(114));
@@ -160,14 +160,14 @@ fn a_replica_that_lags_waits_for_the_end_of_the_stream_8_5_6() {
     let from = lab.lines.len();
     lab.run(2_200);
     for node in [1, 4] {
-        assert_eq!(told(&lab, node, from), ["Manual failover timed out."], "both sides should time out after 5 s");
+        assert_eq!(log_since(&lab, node, from), ["Manual failover timed out."], "both sides should time out after 5 s");
     }
-    assert!(!lab.node(4).bus.manual_failover.runs());
+    assert!(!lab.node(4).bus.manual_failover.in_progress());
 }
 
 #[test]
-fn a_paused_master_feeds_no_pings_8_5_3() {
-    let mut lab = calm();
+fn paused_master_sends_no_replication_pings_8_5_3() {
+    let mut lab = converged();
     lab.node(1).replication.history.offset += 100;
     let offset = lab.node(1).replication.history.offset;
     fail_over(&mut lab, 4, FailoverMode::Agreed);
@@ -178,7 +178,7 @@ fn a_paused_master_feeds_no_pings_8_5_3() {
 
 #[test]
 fn a_paused_master_pings_its_successor_at_every_cron_7_4_4() {
-    let mut lab = calm();
+    let mut lab = converged();
     lab.node(1).replication.history.offset += 100;
     fail_over(&mut lab, 4, FailoverMode::Agreed);
     let before = lab.count(1, 4, MessageType::Ping);
@@ -188,8 +188,8 @@ fn a_paused_master_pings_its_successor_at_every_cron_7_4_4() {
 }
 
 #[test]
-fn a_second_one_too_soon_wins_with_stale_votes_and_is_undone_15_12() {
-    let mut lab = calm();
+fn quick_second_failover_reuses_stale_votes_15_12() {
+    let mut lab = converged();
     fail_over(&mut lab, 4, FailoverMode::Agreed);
     lab.run(600);
     fail_over(&mut lab, 1, FailoverMode::Agreed);
@@ -197,7 +197,7 @@ fn a_second_one_too_soon_wins_with_stale_votes_and_is_undone_15_12() {
     assert_eq!(lab.node(4).bus.my_master(), lab.find(4, 1));
     let (from, requests) = (lab.lines.len(), lab.count(4, 0, MessageType::AuthRequest));
     fail_over(&mut lab, 4, FailoverMode::Agreed);
-    let lines = told(&lab, 4, from);
+    let lines = log_since(&lab, 4, from);
     assert_eq!(
         lines[..4],
         [
@@ -211,14 +211,14 @@ fn a_second_one_too_soon_wins_with_stale_votes_and_is_undone_15_12() {
     lab.run(3_000);
     let text =
         format!("Configuration change detected. Reconfiguring myself as a replica of {}", id(1));
-    assert!(told(&lab, 4, from).contains(&text), "the real master's next packet should undo the failover");
+    assert!(log_since(&lab, 4, from).contains(&text), "the real master's next packet should undo the failover");
     let start = "Full resync from master: ";
     assert!(lab.lines[from..].iter().any(|l| l.node == 4 && l.text.starts_with(start)));
 }
 
 #[test]
-fn a_second_one_between_two_and_four_timeouts_is_stuck_expired_15_12() {
-    let mut lab = calm();
+fn second_failover_before_retry_time_expires_15_12() {
+    let mut lab = converged();
     fail_over(&mut lab, 4, FailoverMode::Agreed);
     lab.run(600);
     fail_over(&mut lab, 1, FailoverMode::Agreed);
@@ -227,34 +227,34 @@ fn a_second_one_between_two_and_four_timeouts_is_stuck_expired_15_12() {
     let from = lab.lines.len();
     fail_over(&mut lab, 4, FailoverMode::Agreed);
     assert_eq!(
-        told(&lab, 4, from).last().unwrap(),
+        log_since(&lab, 4, from).last().unwrap(),
         "Currently unable to failover: Failover attempt expired."
     );
     assert!(!lab.node(4).bus.is_master());
 }
 
 #[test]
-fn the_three_ways_begin_differently_8_5_1() {
-    for (mode, line, asks) in [
+fn each_failover_mode_starts_differently_8_5_1() {
+    for (mode, line, requests) in [
         (FailoverMode::Agreed, "Manual failover user request accepted.", 1),
         (FailoverMode::Force, "Forced failover user request accepted.", 0),
         (FailoverMode::Takeover, "Taking over the master (user request).", 0),
     ] {
-        let mut lab = calm();
+        let mut lab = converged();
         lab.isolate(4);
-        lab.forget_records();
+        lab.clear_records();
         assert_eq!(fail_over(&mut lab, 4, mode), Reply::ok());
         assert!(lab.logged(4, line), "{mode:?}");
-        assert_eq!(lab.count(4, 1, MessageType::MfStart), asks, "{mode:?}");
+        assert_eq!(lab.count(4, 1, MessageType::MfStart), requests, "{mode:?}");
         assert_eq!(lab.node(4).bus.is_master(), mode == FailoverMode::Takeover);
     }
 }
 
 #[test]
-fn a_master_that_is_asked_pauses_writes_and_says_so_at_once_8_5_2() {
-    let mut lab = calm();
+fn mfstart_pauses_writes_and_sends_ping_8_5_2() {
+    let mut lab = converged();
     lab.cut.insert((1, 4));
-    lab.forget_records();
+    lab.clear_records();
     fail_over(&mut lab, 4, FailoverMode::Agreed);
     assert!(lab.logged(1, &format!("Manual failover requested by replica {}.", id(4))));
     assert_eq!(lab.node(1).clients.pause, Some(Pause::Writes));
@@ -269,7 +269,7 @@ fn a_master_that_is_asked_pauses_writes_and_says_so_at_once_8_5_2() {
 
 /// The expected values were observed on the bus of each real server.
 #[test]
-fn a_new_master_tells_the_others_before_its_order_is_done_or_after_that_8_5_8() {
+fn paused_flag_on_winner_pong_depends_on_version_8_5_8() {
     for (name, is_paused) in [
         ("redis-7.0", true),
         ("redis-8.2", true),
@@ -277,9 +277,9 @@ fn a_new_master_tells_the_others_before_its_order_is_done_or_after_that_8_5_8() 
         ("valkey-8.1", false),
         ("valkey-9.1", false),
     ] {
-        let mut lab = calm();
-        lab.follow_version(Version::named(name).unwrap());
-        lab.forget_records();
+        let mut lab = converged();
+        lab.set_version(Version::named(name).unwrap());
+        lab.clear_records();
         fail_over(&mut lab, 4, FailoverMode::Agreed);
         lab.run(200);
         let announced = lab.sent.iter().find(|sent| {
@@ -291,21 +291,21 @@ fn a_new_master_tells_the_others_before_its_order_is_done_or_after_that_8_5_8() 
 
 #[test]
 fn a_manual_failover_is_given_up_after_five_seconds_7_6() {
-    let mut lab = calm();
+    let mut lab = converged();
     lab.cut.extend([(1, 4), (4, 1)]);
     fail_over(&mut lab, 4, FailoverMode::Agreed);
     lab.run(4_990);
-    assert!(lab.node(4).bus.manual_failover.runs());
+    assert!(lab.node(4).bus.manual_failover.in_progress());
     lab.run(120);
-    assert!(!lab.node(4).bus.manual_failover.runs());
+    assert!(!lab.node(4).bus.manual_failover.in_progress());
     assert!(lab.logged(4, "Manual failover timed out."));
 }
 
 #[test]
 fn the_pause_outlives_the_failover_8_5_4() {
-    let mut lab = calm();
+    let mut lab = converged();
     fail_over(&mut lab, 4, FailoverMode::Agreed);
-    assert!(!lab.node(1).bus.is_master() && !lab.node(1).bus.manual_failover.runs());
+    assert!(!lab.node(1).bus.is_master() && !lab.node(1).bus.manual_failover.in_progress());
     lab.run(9_900);
     assert_eq!(lab.node(1).clients.pause, Some(Pause::Writes));
     lab.run(300);
@@ -313,18 +313,18 @@ fn the_pause_outlives_the_failover_8_5_4() {
 }
 
 #[test]
-fn a_master_hears_of_no_failover_from_somebody_elses_replica_5_10() {
-    let mut lab = calm();
-    let stranger = lab.peer(1, 3);
-    let end = lab.outbound(1, stranger, 3);
-    lab.on_bus(1, |bus, ctx| bus.manual_failover_asked(ctx, end.id, stranger));
-    assert!(!lab.node(1).bus.manual_failover.runs());
+fn mfstart_from_foreign_replica_is_ignored_5_10() {
+    let mut lab = converged();
+    let foreign_replica = lab.peer(1, 3);
+    let end = lab.outbound(1, foreign_replica, 3);
+    lab.on_bus(1, |bus, ctx| bus.receive_mfstart(ctx, end.id, foreign_replica));
+    assert!(!lab.node(1).bus.manual_failover.in_progress());
     assert_eq!(lab.node(1).clients.pause, None);
 }
 
 #[test]
 fn only_the_first_paused_offset_counts_8_5_5() {
-    let mut lab = calm();
+    let mut lab = converged();
     lab.node(1).replication.history.offset += 100;
     fail_over(&mut lab, 4, FailoverMode::Agreed);
     lab.node(1).replication.history.offset += 100;
@@ -334,7 +334,7 @@ fn only_the_first_paused_offset_counts_8_5_5() {
 
 #[test]
 fn a_second_request_starts_all_over_8_5_8() {
-    let mut lab = calm();
+    let mut lab = converged();
     lab.node(1).replication.history.offset += 100;
     fail_over(&mut lab, 4, FailoverMode::Agreed);
     let end = lab.node(4).bus.manual_failover.end;
@@ -347,29 +347,29 @@ fn a_second_request_starts_all_over_8_5_8() {
 }
 
 #[test]
-fn each_side_says_that_time_is_up_8_5_9() {
-    let mut lab = calm();
+fn timeout_is_logged_only_where_in_progress_8_5_9() {
+    let mut lab = converged();
     lab.cut.extend([(1, 4), (4, 1)]);
     let from = lab.lines.len();
     fail_over(&mut lab, 4, FailoverMode::Agreed);
     lab.run(5_200);
     let text = "Manual failover timed out.";
-    assert!(told(&lab, 4, from).contains(&text.to_owned()));
-    assert!(!told(&lab, 1, from).contains(&text.to_owned()), "the master never received MFSTART");
+    assert!(log_since(&lab, 4, from).contains(&text.to_owned()));
+    assert!(!log_since(&lab, 1, from).contains(&text.to_owned()), "the master never received MFSTART");
 }
 
 #[test]
-fn an_order_that_is_refused_is_not_obeyed_8_5_1() {
+fn rejected_failover_emits_no_success_notice_8_5_1() {
     for reaches_master in [true, false] {
-        let mut lab = calm();
+        let mut lab = converged();
         lab.out.beliefs = true;
         let master = lab.peer(4, 1);
         if !reaches_master {
             lab.act(4, |node, ctx| node.bus.close_link(ctx, master));
         }
         lab.ask(4, "CLUSTER FAILOVER");
-        let is_told = |notice| lab.notices.contains(&(4, notice));
-        assert!(is_told(Notice::Ordered(Order::FailOver)));
-        assert_eq!(is_told(Notice::Obeyed(Order::FailOver)), reaches_master);
+        let has_notice = |notice| lab.notices.contains(&(4, notice));
+        assert!(has_notice(Notice::Ordered(AdminCommand::FailOver)));
+        assert_eq!(has_notice(Notice::Obeyed(AdminCommand::FailOver)), reaches_master);
     }
 }

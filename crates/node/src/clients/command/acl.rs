@@ -11,7 +11,7 @@ use user::{AclUser, Forbidden};
 use crate::Node;
 use crate::clients::command::error::{CommandResult, integer, text};
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
-use crate::clients::command::{CommandCall, CommandError, Spec, Traits, lookup, server, state};
+use crate::clients::command::{CommandCall, CommandError, Spec, CommandFlags, lookup, server, state};
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
@@ -30,7 +30,7 @@ pub(crate) const DEFAULT: &[u8] = b"default";
 pub(crate) struct AclUsers {
     users: BTreeMap<Vec<u8>, AclUser>,
     /// True if `default` is the only user and is unrestricted, so ACL checks can be skipped.
-    are_free: bool,
+    is_unrestricted: bool,
     log: AclLog,
     /// The number of hashes generated for ACL GENPASS.
     passwords_made: u64,
@@ -45,8 +45,8 @@ impl Default for AclUsers {
 impl AclUsers {
     /// Creates the default user. An empty password means that none is required.
     pub(crate) fn new(release: Release, password: &str) -> AclUsers {
-        let users = BTreeMap::from([(DEFAULT.to_vec(), AclUser::first(release))]);
-        let mut all = AclUsers { users, are_free: true, log: AclLog::default(), passwords_made: 0 };
+        let users = BTreeMap::from([(DEFAULT.to_vec(), AclUser::default_user(release))]);
+        let mut all = AclUsers { users, is_unrestricted: true, log: AclLog::default(), passwords_made: 0 };
         all.set_password(password);
         all
     }
@@ -60,7 +60,7 @@ impl AclUsers {
     }
 
     fn changed(&mut self) {
-        self.are_free = self.is_open() && self.users.len() == 1 && self.users[DEFAULT].may_do_all();
+        self.is_unrestricted = self.is_open() && self.users.len() == 1 && self.users[DEFAULT].is_unrestricted();
     }
 
     /// Returns true if clients can connect without authenticating.
@@ -73,13 +73,13 @@ impl AclUsers {
     }
 
     /// Returns true if the user is enabled and accepts `password`.
-    pub(crate) fn know(&self, name: &[u8], password: &[u8]) -> bool {
-        self.users.get(name).is_some_and(|user| user.knows(password))
+    pub(crate) fn authenticate(&self, name: &[u8], password: &[u8]) -> bool {
+        self.users.get(name).is_some_and(|user| user.accepts_password(password))
     }
 }
 
 /// Returns true if the client must authenticate before running commands.
-pub(super) fn is_unknown(node: &Node, client: LinkId) -> bool {
+pub(super) fn needs_auth(node: &Node, client: LinkId) -> bool {
     let user = node.clients.get(client).and_then(|client| client.user.as_ref());
     user.is_none() && !node.clients.acl.is_open()
 }
@@ -93,10 +93,10 @@ pub(super) fn check(
     args: &[Vec<u8>],
     ctx: &Ctx<'_>,
 ) -> Result<(), CommandError> {
-    if node.clients.acl.are_free {
+    if node.clients.acl.is_unrestricted {
         return Ok(());
     }
-    if is_unknown(node, client) && !spec.traits.any(Traits::NO_AUTH) {
+    if needs_auth(node, client) && !spec.flags.any(CommandFlags::NO_AUTH) {
         return Err(CommandError::NOT_AUTHENTICATED);
     }
     let user = node.clients.get(client).and_then(|client| client.user.as_deref());
@@ -107,7 +107,7 @@ pub(super) fn check(
         _ => return Ok(()),
     };
     let error = describe(&denial, &name, spec, args, release);
-    note(node, client, &name, &denial, spec, args, ctx);
+    log_denial(node, client, &name, &denial, spec, args, ctx);
     Err(CommandError::coded(format_args!("NOPERM {error}")))
 }
 
@@ -119,7 +119,7 @@ pub(super) fn check_in_script(
     spec: &Spec,
     args: &[Vec<u8>],
 ) -> Result<(), String> {
-    if node.clients.acl.are_free {
+    if node.clients.acl.is_unrestricted {
         return Ok(());
     }
     let name =
@@ -155,7 +155,7 @@ fn describe(
     args: &[Vec<u8>],
     release: Release,
 ) -> String {
-    let name = called(spec, args, release);
+    let name = full_command_name(spec, args, release);
     match denial {
         Forbidden::Command if !SUBCOMMANDS_ARE_COMMANDS.is_in(release) => {
             format!("this user has no permissions to run the '{name}' command or its subcommand")
@@ -179,14 +179,14 @@ fn describe(
 }
 
 /// Returns the command name for ACL errors, including the subcommand in releases that report it.
-fn called(spec: &Spec, args: &[Vec<u8>], release: Release) -> &'static str {
+fn full_command_name(spec: &Spec, args: &[Vec<u8>], release: Release) -> &'static str {
     match SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
         true => spec.subcommand(args, release).unwrap_or(spec.name),
         false => spec.name,
     }
 }
 
-fn note(
+fn log_denial(
     node: &mut Node,
     client: LinkId,
     user: &[u8],
@@ -195,14 +195,14 @@ fn note(
     args: &[Vec<u8>],
     ctx: &Ctx<'_>,
 ) {
-    let name = || called(spec, args, node.config.version.release()).as_bytes().to_vec();
+    let name = || full_command_name(spec, args, node.config.version.release()).as_bytes().to_vec();
     let (reason, object) = match denial {
         Forbidden::Command => (DenialReason::Command, name()),
         Forbidden::Key(key) => (DenialReason::Key, key.clone()),
         Forbidden::Channel(channel) => (DenialReason::Channel, channel.clone()),
     };
     let line = super::client_list::line_of(node, client, ctx.now.secs());
-    node.clients.acl.log.note(reason, &object, user, line, ctx.now.millis());
+    node.clients.acl.log.record(reason, &object, user, line, ctx.now.millis());
 }
 
 /// Authenticates a client, recording a failed attempt in the ACL log.
@@ -211,11 +211,11 @@ pub(super) fn log_in(
     user: &[u8],
     password: &[u8],
 ) -> Result<(), CommandError> {
-    if !call.node.clients.acl.know(user, password) {
+    if !call.node.clients.acl.authenticate(user, password) {
         let line = super::client_list::line_of(call.node, call.client, call.ctx.now.secs());
-        let object = text(call.word(0)).to_uppercase();
+        let object = text(call.arg(0)).to_uppercase();
         let log = &mut call.node.clients.acl.log;
-        log.note(DenialReason::Auth, object.as_bytes(), user, line, call.ctx.now.millis());
+        log.record(DenialReason::Auth, object.as_bytes(), user, line, call.ctx.now.millis());
         return Err(CommandError::BAD_PASSWORD);
     }
     state(call.node, call.client, call.ctx).user = Some(user.to_vec());
@@ -253,10 +253,10 @@ const NO_FILE: ByRelease<&str> = ByRelease(
 );
 
 pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     let users = &call.node.clients.acl.users;
     match (subcommand.as_str(), call.args.len()) {
-        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("whoami", 2) => {
             let user = &state(call.node, call.client, call.ctx).user;
@@ -268,7 +268,7 @@ pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
             Ok(Reply::Array(lines.collect()))
         }
         ("getuser", 3) => {
-            let user = users.get(call.word(2));
+            let user = users.get(call.arg(2));
             Ok(user.map_or(Reply::Nil, |user| fields(user, call.release())))
         }
         ("setuser", 3..) => set_user(call),
@@ -306,7 +306,7 @@ fn fields(user: &AclUser, release: Release) -> Reply {
 }
 
 fn set_user(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let (name, release) = (call.word(2), call.release());
+    let (name, release) = (call.arg(2), call.release());
     if name.iter().any(|byte| matches!(byte, b' ' | 0)) {
         return Err(CommandError::err("Usernames can't contain spaces or null characters"));
     }
@@ -335,11 +335,11 @@ fn delete_users(call: &mut CommandCall<'_, '_>) -> CommandResult {
             continue;
         }
         deleted += 1;
-        let is_its = |(_, client): &(_, &super::Client)| client.user.as_ref() == Some(name);
-        let its: Vec<LinkId> =
-            call.node.clients.iter().filter(is_its).map(|(link, _)| link).collect();
-        for link in its {
-            call.node.clients.leave(link);
+        let is_this_user = |(_, client): &(_, &super::Client)| client.user.as_ref() == Some(name);
+        let links: Vec<LinkId> =
+            call.node.clients.iter().filter(is_this_user).map(|(link, _)| link).collect();
+        for link in links {
+            call.node.clients.remove(link);
             call.ctx.out.effects.push(Effect::CloseClient(link));
         }
     }

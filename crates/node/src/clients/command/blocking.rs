@@ -14,7 +14,7 @@ use sim_store::commands::{list_pop, sorted_set, stream};
 use sim_store::resp3::Reply;
 
 /// The minimum number of clients visited per cron tick.
-const LOOKED_AT: usize = 5;
+const MIN_CLIENTS_PER_TICK: usize = 5;
 
 /// Serves clients blocked on keys that the last command modified.
 #[inline]
@@ -47,7 +47,7 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
         spec,
         slot: None,
         in_exec: false,
-        instead: Vec::new(),
+        rewritten: Vec::new(),
     };
     let served = match &block {
         Block::List(popping) => list_pop::serve(&mut call.db(), key, popping),
@@ -55,7 +55,7 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
         Block::Stream(reading) => Ok(stream::serve(&mut call.db(), key, reading)),
         Block::Paused(_) | Block::Wait { .. } | Block::SetSlot(..) | Block::Script => return,
     };
-    let instead = call.instead;
+    let instead = call.rewritten;
     match served {
         Ok(None) => {}
         Ok(Some(reply)) => {
@@ -70,15 +70,15 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
 /// Redirects blocked clients whose key is no longer served by this node. Like `clientsCron`, it
 /// checks only some of the clients on each tick (§11.13).
 pub(super) fn redirect(node: &mut Node, ctx: &mut Ctx<'_>) {
-    if !node.clients.wait_for_keys() {
+    if !node.clients.any_blocked_on_keys() {
         return;
     }
-    for client in looked_at(node) {
+    for client in next_cron_batch(node) {
         let Some(state) = node.clients.get(client) else { continue };
         let Some(block) = &state.block else { continue };
         let Some(key) = block.keys().first() else { continue };
         let reads = state.readonly && matches!(block, Block::Stream(_));
-        if let Some(redirect) = redirect::of_waiting(node, key, reads) {
+        if let Some(redirect) = redirect::for_blocked_client(node, key, reads) {
             let text = redirect.text(node, ctx);
             end_wait(node, client, Reply::Error(text), ctx);
         }
@@ -86,17 +86,17 @@ pub(super) fn redirect(node: &mut Node, ctx: &mut Ctx<'_>) {
 }
 
 /// Returns the clients to check on this tick, newest first. Each is visited about once per second.
-fn looked_at(node: &mut Node) -> Vec<LinkId> {
+fn next_cron_batch(node: &mut Node) -> Vec<LinkId> {
     let number = |(link, client): (LinkId, &Client)| (client.registration.id, link);
     let mut clients: Vec<(u64, LinkId)> = node.clients.iter().map(number).collect();
     clients.sort_unstable();
     clients.reverse();
-    let count = LOOKED_AT.max(clients.len() / node.config.hz.max(1) as usize).min(clients.len());
-    let last = node.clients.last_looked_at;
+    let count = MIN_CLIENTS_PER_TICK.max(clients.len() / node.config.hz.max(1) as usize).min(clients.len());
+    let last = node.clients.cron_cursor;
     let start = clients.iter().position(|(id, _)| *id < last).unwrap_or(0);
     clients.rotate_left(start);
     clients.truncate(count);
-    node.clients.last_looked_at = clients.last().map_or(0, |(id, _)| *id);
+    node.clients.cron_cursor = clients.last().map_or(0, |(id, _)| *id);
     clients.into_iter().map(|(_, link)| link).collect()
 }
 
@@ -118,11 +118,11 @@ mod tests {
         lab
     }
 
-    fn say(lab: &mut Lab, client: LinkId, words: &str) {
-        lab.input(0, Input::Command(client, args(words.split(' ')).into()));
+    fn send(lab: &mut Lab, client: LinkId, command: &str) {
+        lab.input(0, Input::Command(client, args(command.split(' ')).into()));
     }
 
-    fn told(lab: &Lab, client: LinkId) -> Vec<Reply> {
+    fn replies_to(lab: &Lab, client: LinkId) -> Vec<Reply> {
         let own = lab.replies.iter().filter(|(node, to, _)| (*node, *to) == (0, client));
         own.filter_map(|(.., reply)| reply.clone()).collect()
     }
@@ -138,26 +138,26 @@ mod tests {
     }
 
     #[test]
-    fn who_waits_longest_is_served_first_and_the_rest_stays() {
+    fn blocked_clients_are_served_in_fifo_order() {
         let mut lab = formed();
-        say(&mut lab, FIRST, "BLPOP {b}1 {b}2 0");
-        say(&mut lab, SECOND, "BRPOP {b}2 0");
-        say(&mut lab, SECOND, "PING");
-        assert_eq!(told(&lab, FIRST), []);
+        send(&mut lab, FIRST, "BLPOP {b}1 {b}2 0");
+        send(&mut lab, SECOND, "BRPOP {b}2 0");
+        send(&mut lab, SECOND, "PING");
+        assert_eq!(replies_to(&lab, FIRST), []);
         let info = lab.ask(0, "INFO clients");
         assert!(info.text().unwrap().contains("blocked_clients:2\r\n"));
         lab.replies.clear();
-        say(&mut lab, CLIENT, "RPUSH {b}2 x y z");
-        assert_eq!(told(&lab, CLIENT), [Reply::Int(3)], "RPUSH reports the length before any pop");
-        assert_eq!(told(&lab, FIRST), [pair("{b}2", "x")]);
+        send(&mut lab, CLIENT, "RPUSH {b}2 x y z");
+        assert_eq!(replies_to(&lab, CLIENT), [Reply::Int(3)], "RPUSH reports the length before any pop");
+        assert_eq!(replies_to(&lab, FIRST), [pair("{b}2", "x")]);
         let pong = Reply::Status("PONG".to_owned());
-        assert_eq!(told(&lab, SECOND), [pair("{b}2", "z"), pong]);
+        assert_eq!(replies_to(&lab, SECOND), [pair("{b}2", "z"), pong]);
         assert_eq!(lab.ask(0, "LRANGE {b}2 0 -1"), Reply::Array(vec![Reply::bulk("y")]));
         assert!(same_keys(&mut lab), "the pops are replicated");
     }
 
     #[test]
-    fn what_is_there_is_popped_at_once() {
+    fn non_empty_list_does_not_block() {
         let mut lab = formed();
         lab.ask(0, "RPUSH {b} x y");
         assert_eq!(lab.ask(0, "BRPOP {b}other {b} 0"), pair("{b}", "y"));
@@ -170,42 +170,42 @@ mod tests {
     }
 
     #[test]
-    fn an_element_that_is_moved_may_serve_the_next() {
+    fn moved_element_unblocks_next_client() {
         let mut lab = formed();
-        say(&mut lab, FIRST, "BRPOPLPUSH {b}1 {b}2 0");
-        say(&mut lab, SECOND, "BLMOVE {b}2 {b}3 LEFT LEFT 0");
-        say(&mut lab, CLIENT, "RPUSH {b}1 x");
-        assert_eq!(told(&lab, FIRST), [Reply::bulk("x")]);
-        assert_eq!(told(&lab, SECOND), [Reply::bulk("x")]);
+        send(&mut lab, FIRST, "BRPOPLPUSH {b}1 {b}2 0");
+        send(&mut lab, SECOND, "BLMOVE {b}2 {b}3 LEFT LEFT 0");
+        send(&mut lab, CLIENT, "RPUSH {b}1 x");
+        assert_eq!(replies_to(&lab, FIRST), [Reply::bulk("x")]);
+        assert_eq!(replies_to(&lab, SECOND), [Reply::bulk("x")]);
         assert_eq!(lab.ask(0, "KEYS *"), Reply::Array(vec![Reply::bulk("{b}3")]));
         assert!(same_keys(&mut lab));
     }
 
     #[test]
-    fn an_element_that_cannot_be_moved_stays_and_the_mover_is_told() {
+    fn move_to_wrong_type_fails_and_keeps_element() {
         let mut lab = formed();
         lab.ask(0, "SET {b}2 v");
         lab.replies.clear();
-        say(&mut lab, FIRST, "BRPOPLPUSH {b}1 {b}2 0");
-        say(&mut lab, CLIENT, "RPUSH {b}1 x");
-        assert!(told(&lab, FIRST)[0].error().unwrap().starts_with("WRONGTYPE"));
+        send(&mut lab, FIRST, "BRPOPLPUSH {b}1 {b}2 0");
+        send(&mut lab, CLIENT, "RPUSH {b}1 x");
+        assert!(replies_to(&lab, FIRST)[0].error().unwrap().starts_with("WRONGTYPE"));
         assert_eq!(lab.ask(0, "LLEN {b}1"), Reply::Int(1));
         assert!(same_keys(&mut lab));
     }
 
     #[test]
-    fn waiting_ends_when_its_time_is_up_or_somebody_ends_it() {
+    fn block_ends_on_timeout_or_client_unblock() {
         let mut lab = formed();
-        say(&mut lab, FIRST, "BLPOP {b} 0.5");
+        send(&mut lab, FIRST, "BLPOP {b} 0.5");
         lab.run(480);
-        assert_eq!(told(&lab, FIRST), []);
+        assert_eq!(replies_to(&lab, FIRST), []);
         lab.run(130);
-        assert_eq!(told(&lab, FIRST), [Reply::NilArray]);
+        assert_eq!(replies_to(&lab, FIRST), [Reply::NilArray]);
         lab.replies.clear();
-        say(&mut lab, FIRST, "CLIENT ID");
-        let [Reply::Int(number)] = told(&lab, FIRST)[..] else { panic!("expected an integer reply") };
+        send(&mut lab, FIRST, "CLIENT ID");
+        let [Reply::Int(number)] = replies_to(&lab, FIRST)[..] else { panic!("expected an integer reply") };
         lab.replies.clear();
-        say(&mut lab, FIRST, "BLPOP {b} 0");
+        send(&mut lab, FIRST, "BLPOP {b} 0");
         assert_eq!(lab.ask(0, &format!("CLIENT UNBLOCK {number}")), Reply::Int(1));
         assert_eq!(lab.replies[0].2, Some(Reply::NilArray));
         lab.ask(0, "RPUSH {b} x");
@@ -213,60 +213,60 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_does_not_wait_and_serves_others_at_its_end() {
+    fn transaction_never_blocks_and_serves_others_after_exec() {
         let mut lab = formed();
-        say(&mut lab, FIRST, "BLPOP {b} 0");
+        send(&mut lab, FIRST, "BLPOP {b} 0");
         for words in ["MULTI", "RPUSH {b} x", "BLPOP {b} 0", "BLPOP {b} 0", "RPUSH {b} y"] {
             lab.ask(0, words);
         }
         let results = vec![Reply::Int(1), pair("{b}", "x"), Reply::NilArray, Reply::Int(1)];
         lab.replies.clear();
-        say(&mut lab, CLIENT, "EXEC");
-        assert_eq!(told(&lab, CLIENT), [Reply::Array(results)]);
-        assert_eq!(told(&lab, FIRST), [pair("{b}", "y")]);
+        send(&mut lab, CLIENT, "EXEC");
+        assert_eq!(replies_to(&lab, CLIENT), [Reply::Array(results)]);
+        assert_eq!(replies_to(&lab, FIRST), [pair("{b}", "y")]);
         assert!(same_keys(&mut lab));
     }
 
     #[test]
-    fn who_waits_for_a_key_is_sent_away_when_its_slot_moves_11_13() {
+    fn blocked_client_is_redirected_when_slot_moves_11_13() {
         let mut lab = formed();
-        say(&mut lab, FIRST, "BLPOP {b} 0");
+        send(&mut lab, FIRST, "BLPOP {b} 0");
         lab.ask(0, &format!("CLUSTER SETSLOT 3300 NODE {}", id(1)));
         lab.replies.clear();
         lab.run(1_100);
-        assert_eq!(told(&lab, FIRST), [Reply::Error("MOVED 3300 10.0.0.2:7000".to_owned())]);
-        say(&mut lab, FIRST, "CLUSTER COUNTKEYSINSLOT 3300");
-        assert_eq!(told(&lab, FIRST)[1], Reply::Int(0), "the client is no longer blocked");
+        assert_eq!(replies_to(&lab, FIRST), [Reply::Error("MOVED 3300 10.0.0.2:7000".to_owned())]);
+        send(&mut lab, FIRST, "CLUSTER COUNTKEYSINSLOT 3300");
+        assert_eq!(replies_to(&lab, FIRST)[1], Reply::Int(0), "the client is no longer blocked");
     }
 
     #[test]
-    fn who_waits_for_a_key_is_told_that_nobody_serves_it_11_13() {
+    fn blocked_client_gets_clusterdown_11_13() {
         let mut lab = formed();
         lab.ask(0, "CONFIG SET cluster-require-full-coverage no");
-        say(&mut lab, FIRST, "BLPOP {b} 0");
+        send(&mut lab, FIRST, "BLPOP {b} 0");
         lab.ask(0, "CLUSTER DELSLOTS 3300");
         lab.replies.clear();
         lab.run(1_100);
         let unserved = Reply::Error("CLUSTERDOWN Hash slot not served".to_owned());
-        assert_eq!(told(&lab, FIRST), [unserved]);
+        assert_eq!(replies_to(&lab, FIRST), [unserved]);
         let mut lab = formed();
-        say(&mut lab, FIRST, "BLPOP {b} 0");
+        send(&mut lab, FIRST, "BLPOP {b} 0");
         lab.ask(0, "CLUSTER DELSLOTS 1");
         lab.replies.clear();
         lab.run(1_100);
-        assert_eq!(told(&lab, FIRST), [Reply::Error("CLUSTERDOWN The cluster is down".to_owned())]);
+        assert_eq!(replies_to(&lab, FIRST), [Reply::Error("CLUSTERDOWN The cluster is down".to_owned())]);
     }
 
     #[test]
-    fn each_of_many_clients_is_looked_at_about_once_a_second_11_13() {
+    fn cron_visits_each_client_once_per_second_11_13() {
         let mut lab = formed();
         let clients: Vec<LinkId> = (0..60).map(|number| LinkId(3_000_001 + 2 * number)).collect();
         for client in &clients {
-            say(&mut lab, *client, "BLPOP {b} 0");
+            send(&mut lab, *client, "BLPOP {b} 0");
         }
         lab.ask(0, &format!("CLUSTER SETSLOT 3300 NODE {}", id(1)));
         lab.replies.clear();
-        let served = |lab: &Lab| clients.iter().filter(|it| !told(lab, **it).is_empty()).count();
+        let served = |lab: &Lab| clients.iter().filter(|it| !replies_to(lab, **it).is_empty()).count();
         lab.run(500);
         let half = served(&lab);
         assert!((20..=40).contains(&half), "{half}");
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn time_limits_are_seconds_with_decimals() {
+    fn invalid_blocking_arguments_are_rejected() {
         let mut lab = formed();
         for (words, error) in [
             ("BLPOP {b} x", "ERR timeout is not a float or out of range"),

@@ -24,7 +24,7 @@ pub(crate) struct CommandCall<'a, 'c> {
     /// True inside a transaction or a script.
     pub(crate) in_exec: bool,
     /// The commands to propagate in place of this one.
-    pub(crate) instead: Vec<Args>,
+    pub(crate) rewritten: Vec<Args>,
 }
 
 impl<'a> CommandCall<'a, '_> {
@@ -34,7 +34,7 @@ impl<'a> CommandCall<'a, '_> {
     }
 
     /// Returns an argument, which must exist.
-    pub(crate) fn word(&self, at: usize) -> &'a [u8] {
+    pub(crate) fn arg(&self, at: usize) -> &'a [u8] {
         &self.args[at]
     }
 
@@ -45,7 +45,7 @@ impl<'a> CommandCall<'a, '_> {
 
     /// Parses an integer argument.
     pub(crate) fn integer(&self, at: usize) -> Result<i64, CommandError> {
-        error::integer(self.word(at))
+        error::integer(self.arg(at))
     }
 
     /// Returns true if the command comes from the replication stream.
@@ -59,13 +59,13 @@ impl<'a> CommandCall<'a, '_> {
     }
 
     /// Returns true if the subcommand was added after this release.
-    pub(crate) fn comes_later(&self) -> bool {
+    pub(crate) fn is_from_later_release(&self) -> bool {
         lookup::later(self.args).is_some_and(|(since, _)| !since.is_in(self.release()))
     }
 
     /// Returns the error for a variadic subcommand with invalid arguments.
-    pub(crate) fn wrong_words(&self) -> CommandError {
-        unknown::wrong_words(self.args, self.release())
+    pub(crate) fn subcommand_syntax_error(&self) -> CommandError {
+        unknown::syntax_error(self.args, self.release())
     }
 
     /// Returns the error for an unknown subcommand, or one with the wrong number of arguments (§9.0.1).
@@ -79,7 +79,7 @@ impl<'a> CommandCall<'a, '_> {
     }
 
     /// Increments the dirty counter. A command that leaves it unchanged is not propagated.
-    pub(crate) fn also_changed(&mut self, times: usize) {
+    pub(crate) fn add_dirty(&mut self, times: usize) {
         self.node.server.storage.dirty += times as u64;
     }
 }
@@ -92,8 +92,8 @@ impl Node {
         key: impl Into<Key<'k>>,
     ) -> Option<&StoredValue> {
         let key = key.into();
-        let dead = self.expire_if_needed(ctx, key);
-        let found = if dead { None } else { self.keys.get(key) };
+        let expired = self.expire_if_needed(ctx, key);
+        let found = if expired { None } else { self.keys.get(key) };
         let stats = &mut self.server.stats;
         match found {
             Some(_) => stats.hits += 1,
@@ -110,7 +110,7 @@ impl Node {
         key: impl Into<Key<'k>>,
     ) -> bool {
         let now = ctx.now.millis();
-        if self.keys.has_dead_fields(now) {
+        if self.keys.has_expired_fields(now) {
             self.expire_fields(ctx);
         }
         if self.keys.expiring() == 0 {
@@ -133,7 +133,7 @@ impl Node {
         if self.replication.master.is_some() || self.clients.is_paused(now) {
             return;
         }
-        while let Some((key, fields)) = self.keys.take_dead_fields(now) {
+        while let Some((key, fields)) = self.keys.take_expired_fields(now) {
             if let Some(Value::Hash(hash)) = self.keys.value_mut(&key) {
                 hash.fields.retain(|field, _| !fields.contains(field));
                 fields.iter().for_each(|field| hash.set_deadline(field, None));

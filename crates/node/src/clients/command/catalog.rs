@@ -1,7 +1,7 @@
 //! COMMAND introspection: COUNT, LIST, INFO, DOCS and GETKEYSANDFLAGS.
 
 mod docs;
-mod facts;
+mod recorded_info;
 
 pub(super) use docs::docs;
 
@@ -21,7 +21,7 @@ const IS_RECORDED: Since = Since::redis(7, 0);
 
 pub(super) fn count(release: Release) -> Reply {
     Reply::Int(match IS_RECORDED.is_in(release) {
-        true => facts::names(release).filter(|name| !name.contains('|')).count() as i64,
+        true => recorded_info::names(release).filter(|name| !name.contains('|')).count() as i64,
         false => lookup::baseline().count() as i64,
     })
 }
@@ -32,7 +32,7 @@ pub(super) fn all(release: Release) -> Reply {
     static BEFORE_7: LazyLock<Vec<Reply>> =
         LazyLock::new(|| lookup::baseline().map(describe).collect());
     Reply::Array(match IS_RECORDED.is_in(release) {
-        true => facts::describe_all(release),
+        true => recorded_info::describe_all(release),
         false => BEFORE_7.clone(),
     })
 }
@@ -41,7 +41,7 @@ pub(super) fn all(release: Release) -> Reply {
 pub(super) fn info(call: &CommandCall<'_, '_>) -> Reply {
     let release = call.release();
     let known = |name: &Vec<u8>| match IS_RECORDED.is_in(release) {
-        true => facts::describe(release, &text(name)),
+        true => recorded_info::describe(release, &text(name)),
         false => lookup::find_in(name, release).map(describe),
     };
     match &call.args[2..] {
@@ -52,15 +52,15 @@ pub(super) fn info(call: &CommandCall<'_, '_>) -> Reply {
 
 /// Implements `COMMAND LIST [FILTERBY MODULE|ACLCAT|PATTERN value]`.
 pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
-    let names = || facts::names(call.release());
+    let names = || recorded_info::names(call.release());
     let wanted: Vec<&str> = match call.args {
         [_, _] => names().collect(),
         [_, _, keyword, _, value] if keyword.eq_ignore_ascii_case(b"filterby") => {
             if call.is(3, "pattern") {
-                let is_it = |name: &&str| glob::matches_ignoring_case(value, name.as_bytes());
-                names().filter(is_it).collect()
+                let matches_pattern = |name: &&str| glob::matches_ignoring_case(value, name.as_bytes());
+                names().filter(matches_pattern).collect()
             } else if call.is(3, "aclcat") {
-                names().filter(|name| is_of(call.release(), name, value)).collect()
+                names().filter(|name| has_category(call.release(), name, value)).collect()
             } else if call.is(3, "module") {
                 Vec::new()
             } else {
@@ -73,9 +73,9 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
 }
 
 /// Returns true if the command belongs to an ACL category.
-fn is_of(release: Release, name: &str, category: &[u8]) -> bool {
+fn has_category(release: Release, name: &str, category: &[u8]) -> bool {
     let wanted = Reply::Status(format!("@{}", text(category).to_lowercase()));
-    let Some(Reply::Array(fields)) = facts::describe(release, name) else { return false };
+    let Some(Reply::Array(fields)) = recorded_info::describe(release, name) else { return false };
     matches!(&fields[6], Reply::Set(categories) if categories.contains(&wanted))
 }
 
@@ -92,7 +92,7 @@ pub(super) fn keys_and_flags(release: Release, command: &[Vec<u8>]) -> CommandRe
 
 /// Returns the access flags from each of a command's key specs.
 fn flags_of(release: Release, command: &[Vec<u8>]) -> Vec<Reply> {
-    let Some(Reply::Array(fields)) = facts::describe(release, &text(&command[0])) else {
+    let Some(Reply::Array(fields)) = recorded_info::describe(release, &text(&command[0])) else {
         return Vec::new();
     };
     // The flags of SET depend on whether it has the GET option.
@@ -102,8 +102,8 @@ fn flags_of(release: Release, command: &[Vec<u8>]) -> Vec<Reply> {
         let flags = flags.iter().map(|flag| Reply::Status((*flag).to_owned()));
         return vec![Reply::Set(flags.collect())];
     }
-    let Some(Reply::Set(places)) = fields.get(8) else { return Vec::new() };
-    let flags = places.iter().filter_map(|place| match place {
+    let Some(Reply::Set(key_specs)) = fields.get(8) else { return Vec::new() };
+    let flags = key_specs.iter().filter_map(|key_spec| match key_spec {
         Reply::Map(fields) => {
             let at = fields.iter().position(|field| *field == Reply::bulk("flags"))?;
             fields.get(at + 1).cloned()

@@ -55,7 +55,7 @@ pub(crate) struct ClientLine<'n> {
     pub(crate) last_seen: i64,
     pub(crate) address: String,
     pub(crate) local_address: String,
-    pub(crate) waits: bool,
+    pub(crate) is_blocked: bool,
     /// The number of queued commands, or `None` outside a transaction.
     pub(crate) queued: Option<usize>,
     /// The client state, or `None` for a replication link.
@@ -69,7 +69,7 @@ impl ClientLine<'_> {
     }
 
     /// Returns true if the connection is authenticated as `user`.
-    pub(super) fn is_of(&self, user: &[u8]) -> bool {
+    pub(super) fn belongs_to(&self, user: &[u8]) -> bool {
         let own = self.client.and_then(|client| client.user.as_deref());
         self.has_user() && own.unwrap_or(DEFAULT_USER) == user
     }
@@ -81,9 +81,9 @@ impl ClientLine<'_> {
             (self.kind == PeerKind::Replica, 'S'),
             (self.kind == PeerKind::Master, 'M'),
             (is(|client| client.monitors), 'O'),
-            (is(Client::listens), 'P'),
+            (is(Client::is_subscribed), 'P'),
             (self.queued.is_some(), 'x'),
-            (self.waits, 'b'),
+            (self.is_blocked, 'b'),
             (is(|client| client.touched), 'd'),
             (is(|client| client.readonly), 'r'),
             (is(|client| client.tracking.is_some()), 't'),

@@ -38,7 +38,7 @@ pub(crate) fn own_address(node: &Node) -> String {
 fn of_client<'n>(node: &Node, link: LinkId, client: &'n Client) -> ClientLine<'n> {
     let kind = if node.replication.replica(link).is_some() {
         PeerKind::Replica
-    } else if client.listens() {
+    } else if client.is_subscribed() {
         PeerKind::Pubsub
     } else {
         PeerKind::Normal
@@ -50,7 +50,7 @@ fn of_client<'n>(node: &Node, link: LinkId, client: &'n Client) -> ClientLine<'n
         last_seen: client.last_seen,
         address: client_address(node, link),
         local_address: own_address(node),
-        waits: client.block.is_some(),
+        is_blocked: client.block.is_some(),
         queued: client.transaction.as_ref().map(|transaction| transaction.queue.len()),
         client: Some(client),
     }
@@ -98,22 +98,22 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
 
 /// The filter options of CLIENT KILL.
 #[derive(Debug, Default)]
-struct Victims {
+struct KillFilter {
     address: Option<String>,
     local_address: Option<String>,
     id: Option<u64>,
     kind: Option<PeerKind>,
     user: Option<Vec<u8>>,
     /// The SKIPME option: do not kill the calling client.
-    spare_me: bool,
+    skip_me: bool,
 }
 
-impl Victims {
-    fn read(call: &CommandCall<'_, '_>) -> Result<Victims, CommandError> {
+impl KillFilter {
+    fn read(call: &CommandCall<'_, '_>) -> Result<KillFilter, CommandError> {
         if let [_, _, address] = call.args {
-            return Ok(Victims { address: Some(text(address).into_owned()), ..Victims::default() });
+            return Ok(KillFilter { address: Some(text(address).into_owned()), ..KillFilter::default() });
         }
-        let mut victims = Victims { spare_me: true, ..Victims::default() };
+        let mut filter = KillFilter { skip_me: true, ..KillFilter::default() };
         let options = &call.args[2..];
         if options.is_empty() || !options.len().is_multiple_of(2) {
             return Err(CommandError::SYNTAX);
@@ -121,59 +121,59 @@ impl Victims {
         for pair in options.chunks_exact(2) {
             let value = &pair[1];
             match text(&pair[0]).to_ascii_lowercase().as_str() {
-                "id" => victims.id = Some(integer(value)? as u64),
-                "type" => victims.kind = Some(PeerKind::parse(value)?),
-                "addr" => victims.address = Some(text(value).into_owned()),
-                "laddr" => victims.local_address = Some(text(value).into_owned()),
-                "user" if call.node.clients.acl.has(value) => victims.user = Some(value.clone()),
+                "id" => filter.id = Some(integer(value)? as u64),
+                "type" => filter.kind = Some(PeerKind::parse(value)?),
+                "addr" => filter.address = Some(text(value).into_owned()),
+                "laddr" => filter.local_address = Some(text(value).into_owned()),
+                "user" if call.node.clients.acl.has(value) => filter.user = Some(value.clone()),
                 "user" => {
                     return Err(CommandError::err(format_args!("No such user '{}'", text(value))));
                 }
-                "skipme" if value.eq_ignore_ascii_case(b"yes") => victims.spare_me = true,
-                "skipme" if value.eq_ignore_ascii_case(b"no") => victims.spare_me = false,
+                "skipme" if value.eq_ignore_ascii_case(b"yes") => filter.skip_me = true,
+                "skipme" if value.eq_ignore_ascii_case(b"no") => filter.skip_me = false,
                 _ => return Err(CommandError::SYNTAX),
             }
         }
-        Ok(victims)
+        Ok(filter)
     }
 
-    fn include(&self, line: &ClientLine<'_>, me: LinkId) -> bool {
+    fn matches(&self, line: &ClientLine<'_>, me: LinkId) -> bool {
         self.address.as_ref().is_none_or(|wanted| *wanted == line.address)
             && self.local_address.as_ref().is_none_or(|wanted| *wanted == line.local_address)
             && self.id.is_none_or(|id| id == 0 || id == line.registration.id)
             && self.kind.is_none_or(|kind| kind == line.kind)
-            && self.user.as_ref().is_none_or(|user| line.is_of(user))
-            && !(self.spare_me && line.link == me)
+            && self.user.as_ref().is_none_or(|user| line.belongs_to(user))
+            && !(self.skip_me && line.link == me)
     }
 }
 
 /// Implements both forms of CLIENT KILL: a single address, or a list of filters.
 pub(super) fn kill(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let victims = Victims::read(call)?;
-    let mut doomed = Vec::new();
+    let filter = KillFilter::read(call)?;
+    let mut targets = Vec::new();
     for line in lines(call.node) {
-        if victims.include(&line, call.client) {
-            doomed.push((line.link, line.kind, line.client.is_some()));
+        if filter.matches(&line, call.client) {
+            targets.push((line.link, line.kind, line.client.is_some()));
         }
     }
-    for &(link, kind, is_client) in doomed.iter().filter(|(link, ..)| *link != call.client) {
+    for &(link, kind, is_client) in targets.iter().filter(|(link, ..)| *link != call.client) {
         match kind {
             PeerKind::Master => call.node.drop_master(call.ctx),
             _ if is_client => {
-                call.node.clients.leave(link);
+                call.node.clients.remove(link);
                 call.node.replica_gone(call.ctx, link);
                 call.ctx.out.effects.push(Effect::CloseClient(link));
             }
             _ => call.node.drop_replica(call.ctx, link),
         }
     }
-    let reply = match (call.args.len(), doomed.is_empty()) {
+    let reply = match (call.args.len(), targets.is_empty()) {
         (3, true) => CommandError::err("No such client").into(),
         (3, false) => Reply::ok(),
-        _ => Reply::Int(doomed.len() as i64),
+        _ => Reply::Int(targets.len() as i64),
     };
-    match doomed.iter().any(|(link, ..)| *link == call.client) {
-        true => Ok(CommandOutcome::Farewell(reply)),
+    match targets.iter().any(|(link, ..)| *link == call.client) {
+        true => Ok(CommandOutcome::ReplyAndClose(reply)),
         false => Ok(CommandOutcome::Reply(reply)),
     }
 }
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_command_of_a_master_is_that_of_its_stream() {
+    fn master_link_shows_last_replicated_command() {
         let mut lab = replicated();
         // Wait out the delay before a newly started master serves its slots.
         lab.run(3_000);
@@ -239,7 +239,7 @@ mod tests {
     #[test]
     fn the_protocol_of_a_client_is_listed() {
         let mut lab = Lab::formed(1, 0, 15_000);
-        lab.follow_version(sim_store::rules::Version::named("redis-7.0").unwrap());
+        lab.set_version(sim_store::rules::Version::named("redis-7.0").unwrap());
         for protocol in ["3", "2"] {
             lab.ask(0, &format!("HELLO {protocol}"));
             assert_eq!(field(&list(&mut lab, 0, "")[0], "resp"), protocol);
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_master_that_is_followed_again_keeps_its_id() {
+    fn master_link_keeps_its_id_after_partial_resync() {
         let mut lab = replicated();
         let id = |lab: &mut Lab| {
             let line = list(lab, 1, " TYPE master").remove(0);

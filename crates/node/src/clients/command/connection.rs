@@ -19,7 +19,7 @@ pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
         _ => return Err(CommandError::arity("ping")),
     };
     let client = state(call.node, call.client, call.ctx);
-    if client.listens() && !client.speaks_resp3 {
+    if client.is_subscribed() && !client.speaks_resp3 {
         let message = message.map(Vec::as_slice).unwrap_or_default();
         return Ok(Reply::Array(vec![Reply::bulk("pong"), Reply::bulk(message)]));
     }
@@ -28,12 +28,12 @@ pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `ECHO message`.
 pub(super) fn echo(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    Ok(Reply::bulk(call.word(1)))
+    Ok(Reply::bulk(call.arg(1)))
 }
 
 /// Implements SELECT. Cluster mode only allows database 0 (§11.15).
 pub(super) fn select(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let number = error::database(call.word(1))?;
+    let number = error::database(call.arg(1))?;
     if call.node.in_cluster_mode() && number != 0 {
         return Err(CommandError::fixed("ERR SELECT is not allowed in cluster mode"));
     }
@@ -56,7 +56,7 @@ const NOT_AUTHENTICATED_YET: ByRelease<&str> = ByRelease(
 
 /// Implements `HELLO [2|3 [AUTH user password] [SETNAME name]]`.
 pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let mut speaks_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
+    let mut uses_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
     if let Some(version) = call.args.get(1) {
         let version = integer(version).map_err(|_| {
             CommandError::fixed("ERR Protocol version is not an integer or out of range")
@@ -64,7 +64,7 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
         if version != 2 && version != 3 {
             return Err(CommandError::fixed("NOPROTO unsupported protocol version"));
         }
-        speaks_resp3 = version == 3;
+        uses_resp3 = version == 3;
     }
     let (mut name, mut login) = (None, None);
     let mut at = 2;
@@ -79,30 +79,30 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
         } else {
             return Err(CommandError::err(format_args!(
                 "Syntax error in HELLO option '{}'",
-                text(call.word(at))
+                text(call.arg(at))
             )));
         }
     }
     if let Some(at) = login {
-        acl::log_in(call, call.word(at), call.word(at + 1))?;
+        acl::log_in(call, call.arg(at), call.arg(at + 1))?;
     }
-    let is_known = state(call.node, call.client, call.ctx).user.is_some();
-    if !is_known && !call.node.clients.acl.is_open() {
+    let is_authenticated = state(call.node, call.client, call.ctx).user.is_some();
+    if !is_authenticated && !call.node.clients.acl.is_open() {
         return Err(CommandError::fixed(NOT_AUTHENTICATED_YET.get(call.release())));
     }
     if let Some(at) = name {
         set_name(call, at)?;
     }
-    state(call.node, call.client, call.ctx).speaks_resp3 = speaks_resp3;
+    state(call.node, call.client, call.ctx).speaks_resp3 = uses_resp3;
     let role = if call.node.replication.master.is_some() { "replica" } else { "master" };
     let id = state(call.node, call.client, call.ctx).registration.id;
     let version = call.node.config.version;
     let fields = [
         ("server", Reply::bulk(version.product().to_lowercase())),
         ("version", Reply::bulk(version.to_string())),
-        ("proto", Reply::Int(if speaks_resp3 { 3 } else { 2 })),
+        ("proto", Reply::Int(if uses_resp3 { 3 } else { 2 })),
         ("id", Reply::Int(id as i64)),
-        ("mode", Reply::bulk(call.node.config.mode.word())),
+        ("mode", Reply::bulk(call.node.config.mode.as_str())),
         ("role", Reply::bulk(role)),
         ("modules", Reply::Array(modules(call.release()))),
     ];
@@ -125,11 +125,11 @@ fn modules(release: Release) -> Vec<Reply> {
 
 pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> ControlResult {
     transaction::discard(call.node, call.client);
-    call.node.clients.stop_watching(call.client);
+    call.node.clients.stop_tracking_and_monitoring(call.client);
     if let Some(client) = call.node.clients.get(call.client).cloned() {
-        call.node.clients.subscriptions.leave(call.client, &client);
+        call.node.clients.subscriptions.remove_client(call.client, &client);
     }
-    let user = call.node.clients.first_user();
+    let user = call.node.clients.initial_user();
     let client = state(call.node, call.client, call.ctx);
     *client = Client {
         user,
@@ -161,7 +161,7 @@ pub(super) fn readwrite(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 pub(super) fn client(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
         ("reply", 3) => reply(call),
         ("kill", _) => client_list::kill(call),
@@ -172,7 +172,7 @@ pub(super) fn client(call: &mut CommandCall<'_, '_>) -> ControlResult {
 fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
     let words = call.args.len();
     match (subcommand, words) {
-        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("id", 2) => Ok(Reply::Int(state(call.node, call.client, call.ctx).registration.id as i64)),
         ("getname", 2) => {
@@ -209,7 +209,7 @@ fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandRes
 }
 
 fn check_name(call: &CommandCall<'_, '_>, at: usize) -> Result<(), CommandError> {
-    match call.word(at).iter().all(u8::is_ascii_graphic) {
+    match call.arg(at).iter().all(u8::is_ascii_graphic) {
         true => Ok(()),
         false => Err(CommandError::fixed(
             "ERR Client names cannot contain spaces, newlines or special characters.",
@@ -219,7 +219,7 @@ fn check_name(call: &CommandCall<'_, '_>, at: usize) -> Result<(), CommandError>
 
 fn set_name(call: &mut CommandCall<'_, '_>, at: usize) -> CommandResult {
     check_name(call, at)?;
-    let name = call.word(at);
+    let name = call.arg(at);
     state(call.node, call.client, call.ctx).name =
         Some(name.to_vec()).filter(|name| !name.is_empty());
     Ok(Reply::ok())
@@ -227,7 +227,7 @@ fn set_name(call: &mut CommandCall<'_, '_>, at: usize) -> CommandResult {
 
 /// Implements `CLIENT SETINFO LIB-NAME|LIB-VER value`.
 fn set_info(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let (option, value) = (text(call.word(2)).into_owned(), call.word(3));
+    let (option, value) = (text(call.arg(2)).into_owned(), call.arg(3));
     let is_name = call.is(2, "lib-name");
     if !is_name && !call.is(2, "lib-ver") {
         return Err(CommandError::err(format_args!("Unrecognized option '{option}'")));
@@ -238,8 +238,8 @@ fn set_info(call: &mut CommandCall<'_, '_>) -> CommandResult {
         )));
     }
     let client = state(call.node, call.client, call.ctx);
-    let place = if is_name { &mut client.library_name } else { &mut client.library_version };
-    *place = Some(value.to_vec());
+    let field = if is_name { &mut client.library_name } else { &mut client.library_version };
+    *field = Some(value.to_vec());
     Ok(Reply::ok())
 }
 

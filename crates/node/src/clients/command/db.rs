@@ -40,7 +40,7 @@ impl DbHost for CommandCall<'_, '_> {
 
     fn touch(&mut self, key: &[u8], changes: usize) {
         self.node.clients.touch(key);
-        self.also_changed(changes);
+        self.add_dirty(changes);
     }
 
     fn propagate(&mut self, command: Args) {
@@ -48,7 +48,7 @@ impl DbHost for CommandCall<'_, '_> {
     }
 
     fn propagate_instead(&mut self, command: Args) {
-        self.instead.push(command);
+        self.rewritten.push(command);
     }
 
     fn reserve(&mut self, bytes: u64) -> Result<(), CommandError> {
@@ -63,7 +63,7 @@ impl DbHost for CommandCall<'_, '_> {
         self.ctx.out.memory.note_work(bytes);
     }
 
-    fn draws(&mut self) -> &mut Stream {
+    fn rng(&mut self) -> &mut Stream {
         &mut self.node.server.draws
     }
 
@@ -95,7 +95,7 @@ impl DbHost for CommandCall<'_, '_> {
         CommandCall::unknown_subcommand(self)
     }
 
-    fn wrong_words(&self) -> CommandError {
-        CommandCall::wrong_words(self)
+    fn subcommand_syntax_error(&self) -> CommandError {
+        CommandCall::subcommand_syntax_error(self)
     }
 }

@@ -35,7 +35,7 @@ const NOT_MODELLED: [&str; 14] = [
 ];
 
 pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     let fault = match subcommand.as_str() {
         "segfault" => Bug::Segfault(u64::MAX),
         "assert" => Bug::Assertion("1 == 2", "debug.c:496"),
@@ -54,9 +54,9 @@ pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements `DEBUG PROTOCOL type`, which returns a sample reply of the given type.
 fn protocol(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let speaks_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
+    let uses_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
     let numbers = || (0..3).map(Reply::Int);
-    let reply = match text(call.word(2)).to_ascii_lowercase().as_str() {
+    let reply = match text(call.arg(2)).to_ascii_lowercase().as_str() {
         "string" => Reply::bulk("Hello World"),
         "integer" => Reply::Int(12_345),
         "double" => Reply::Double("3.1415926535900001".to_owned()),
@@ -68,7 +68,7 @@ fn protocol(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
         "false" => Reply::Boolean(false),
         "verbatim" => Reply::verbatim("This is a verbatim\nstring"),
         "bignum" => Reply::BigNumber("1234567999999999999999999999999999999".to_owned()),
-        "push" if speaks_resp3 => {
+        "push" if uses_resp3 => {
             let push = Reply::Push(vec![Reply::bulk("server-cpu-usage"), Reply::Int(42)]);
             let reply = Reply::bulk("Some real reply following the push reply");
             return CommandOutcome::Replies(match REPLY_PRECEDES_PUSH.is_in(call.release()) {
@@ -95,17 +95,17 @@ fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
             Ok(Reply::ok())
         }
         ("sleep", 3) => {
-            let span = Span::micros(number::micros_of_seconds(call.word(2)));
-            call.ctx.out.belief(|| Notice::Asleep(span));
+            let span = Span::micros(number::micros_of_seconds(call.arg(2)));
+            call.ctx.out.view_notice(|| Notice::Asleep(span));
             call.ctx.out.effects.push(Effect::Sleep(span));
             Ok(Reply::ok())
         }
         ("log", 3) => {
-            let message = text(call.word(2));
+            let message = text(call.arg(2));
             call.node.log(call.ctx, Level::Warning, format_args!("DEBUG LOG: {message}"));
             Ok(Reply::ok())
         }
-        ("error", 3) => Ok(CommandError::coded(text(call.word(2))).into()),
+        ("error", 3) => Ok(CommandError::coded(text(call.arg(2))).into()),
         ("object", 3) => object(call),
         ("digest", 2) => Ok(Reply::Status(digest::of_keys(&call.node.keys).to_string())),
         ("digest-value", _) => {
@@ -117,7 +117,7 @@ fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
         }
         ("set-active-expire", 3) => {
             // Like `atoi`, treat invalid input as 0.
-            let enabled = text(call.word(2)).trim_start().parse::<i64>().unwrap_or(0) != 0;
+            let enabled = text(call.arg(2)).trim_start().parse::<i64>().unwrap_or(0) != 0;
             call.node.server.active_expire = enabled;
             Ok(Reply::ok())
         }
@@ -182,7 +182,7 @@ fn load_append_only_file(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 fn object(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let entry = call.node.keys.get(call.word(2)).ok_or(CommandError::NO_SUCH_KEY)?;
+    let entry = call.node.keys.get(call.arg(2)).ok_or(CommandError::NO_SUCH_KEY)?;
     Ok(Reply::Status(format!(
         "Value at:0x7f0000000000 refcount:{} encoding:{} serializedlength:{} lru:0 \
          lru_seconds_idle:0",
@@ -232,9 +232,9 @@ mod tests {
     use sim_store::text::log::{Level, Role};
 
     #[test]
-    fn a_subcommand_that_redis_has_is_not_called_unknown_b_4() {
+    fn unmodelled_subcommands_are_not_reported_as_unknown_b_4() {
         let mut lab = Lab::alone(1);
-        for (words, said) in [
+        for (words, error) in [
             ("DEBUG RESTART", "ERR 'debug restart' is not modelled here"),
             ("DEBUG RELOAD MERGE", "ERR 'debug reload merge' is not modelled here"),
             (
@@ -246,12 +246,12 @@ mod tests {
                 "ERR Unknown subcommand or wrong number of arguments for 'NONSENSE'. Try DEBUG HELP.",
             ),
         ] {
-            assert_eq!(lab.ask(0, words), Reply::Error(said.to_owned()), "{words}");
+            assert_eq!(lab.ask(0, words), Reply::Error(error.to_owned()), "{words}");
         }
     }
 
     #[test]
-    fn a_reload_leaves_what_the_file_says_and_what_is_still_alive() {
+    fn reload_restores_unexpired_saved_keys() {
         let mut lab = Lab::formed(1, 0, 5_000);
         lab.run(3_000);
         assert_eq!(
@@ -274,21 +274,21 @@ mod tests {
     }
 
     #[test]
-    fn the_object_of_a_small_number_is_shared() {
+    fn small_integers_are_shared_objects() {
         let mut lab = Lab::alone(1);
-        for (value, said) in [
+        for (value, expected) in [
             ("9999", "refcount:2147483647 encoding:int "),
             ("10000", "refcount:1 encoding:int "),
             ("x", "refcount:1 encoding:embstr "),
         ] {
             lab.node(0).keys.insert_string(b"key", value.as_bytes());
             let reply = lab.ask(0, "DEBUG OBJECT key");
-            assert!(reply.text().is_some_and(|text| text.contains(said)), "{value}: {reply:?}");
+            assert!(reply.text().is_some_and(|text| text.contains(expected)), "{value}: {reply:?}");
         }
     }
 
     #[test]
-    fn a_history_can_be_given_a_new_name_a6() {
+    fn change_repl_id_generates_a_new_id_a6() {
         let mut lab = Lab::alone(1);
         let before = lab.node(0).replication.history.id;
         assert_eq!(lab.ask(0, "DEBUG CHANGE-REPL-ID"), Reply::ok());
@@ -296,10 +296,10 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_is_reported_and_nobody_is_answered_b_3() {
+    fn segfault_logs_a_bug_report_and_sends_no_reply_b_3() {
         let mut lab = Lab::alone(1);
         lab.ask(0, "PING");
-        lab.forget_records();
+        lab.clear_records();
         lab.replies.clear();
         lab.input(0, Input::Command(CLIENT, args(["DEBUG", "SEGFAULT"]).into()));
         let lines: Vec<(Level, &str)> =

@@ -11,7 +11,7 @@ use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
 /// The product name and the closing advice of LATENCY DOCTOR.
-const DOCTOR_WORDS: ByRelease<(&str, &str)> = ByRelease(
+const DOCTOR_TEXT: ByRelease<(&str, &str)> = ByRelease(
     (
         "Redis",
         " If we weren't in a deep space mission I'd suggest to take a look at \
@@ -21,7 +21,7 @@ const DOCTOR_WORDS: ByRelease<(&str, &str)> = ByRelease(
 );
 
 pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
         ("help", 2) => Ok(call.help()),
         ("usage", 3..) => usage(call),
@@ -95,7 +95,7 @@ fn usage(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
         at += 2;
     }
-    let key = call.word(2);
+    let key = call.arg(2);
     let size = call.db().read(key).map(|value| memory_of(key, value));
     Ok(size.map_or(Reply::Nil, |size| Reply::Int(size as i64)))
 }
@@ -108,14 +108,14 @@ pub(super) fn memory_of(key: &[u8], value: &Value) -> usize {
 }
 
 pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
-        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("latest", 2) | ("history", 3) => Ok(Reply::Array(Vec::new())),
         ("reset", _) => Ok(Reply::Int(0)),
         ("graph", 3) => {
-            let event = text(call.word(2));
+            let event = text(call.arg(2));
             Err(CommandError::err(format_args!("No samples available for event '{event}'")))
         }
         ("doctor", 2) => Ok(Reply::verbatim(doctor(call.release()))),
@@ -124,7 +124,7 @@ pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 fn doctor(release: Release) -> String {
-    let (product, more) = DOCTOR_WORDS.get(release);
+    let (product, more) = DOCTOR_TEXT.get(release);
     format!(
         "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this {product} instance. You may use \
          \"CONFIG SET latency-monitor-threshold <milliseconds>.\" in order to enable it.{more}\n"

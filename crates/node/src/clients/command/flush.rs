@@ -16,7 +16,7 @@ pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let flushed = call.node.empty_keys();
     call.ctx.out.memory.note_bulk_change();
     call.ctx.out.notice(Notice::Flushed);
-    call.also_changed(flushed);
+    call.add_dirty(flushed);
     Ok(Reply::ok())
 }
 
@@ -25,6 +25,6 @@ pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
 pub(super) fn flushall(call: &mut CommandCall<'_, '_>) -> CommandResult {
     flushdb(call)?;
     call.node.flush_file(call.ctx);
-    call.also_changed(1);
+    call.add_dirty(1);
     Ok(Reply::ok())
 }

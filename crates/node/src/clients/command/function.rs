@@ -21,7 +21,7 @@ const RDB_VERSION: ByRelease<u16> = ByRelease(
 );
 
 pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     if matches!(subcommand.as_str(), "load" | "delete" | "flush" | "restore")
         && call.args.len() > 2 - usize::from(subcommand == "flush")
     {
@@ -64,28 +64,28 @@ fn set(call: &mut CommandCall<'_, '_>, libraries: Libraries) {
 fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let last = call.args.len() - 1;
     if let Some(unknown) = (2..last).find(|at| !call.is(*at, "replace")) {
-        let unknown = text(call.word(unknown));
+        let unknown = text(call.arg(unknown));
         return Err(CommandError::err(format_args!("Unknown option given: {unknown}")));
     }
-    call.reserve(call.word(last).len() as u64)?;
-    let (name, library) = script::load_library(call, call.word(last))?;
+    call.reserve(call.arg(last).len() as u64)?;
+    let (name, library) = script::load_library(call, call.arg(last))?;
     let mut libraries = Libraries::clone(&call.node.keys.libraries);
     if last == 2 && libraries.0.contains_key(&name) {
         return Err(CommandError::err(format_args!("Library '{name}' already exists")));
     }
-    libraries.insert(name.clone(), library).map_err(|taken| is_taken(&taken))?;
+    libraries.insert(name.clone(), library).map_err(|taken| duplicate_function(&taken))?;
     set(call, libraries);
     Ok(Reply::bulk(name))
 }
 
-fn is_taken(function: &str) -> CommandError {
+fn duplicate_function(function: &str) -> CommandError {
     CommandError::err(format_args!("Function {function} already exists"))
 }
 
 /// Implements `FUNCTION DELETE library`.
 fn delete(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut libraries = Libraries::clone(&call.node.keys.libraries);
-    if libraries.0.remove(&*text(call.word(2))).is_none() {
+    if libraries.0.remove(&*text(call.arg(2))).is_none() {
         return Err(CommandError::fixed("ERR Library not found"));
     }
     set(call, libraries);
@@ -105,7 +105,7 @@ fn dump(call: &CommandCall<'_, '_>) -> Vec<u8> {
 /// Implements `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`.
 fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() > 4 {
-        return Err(call.wrong_words());
+        return Err(call.subcommand_syntax_error());
     }
     let is_policy = |word: &str| call.args.len() == 4 && call.is(3, word);
     let (flushes, replaces) = (is_policy("flush"), is_policy("replace"));
@@ -113,12 +113,12 @@ fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         let text = "Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.";
         return Err(CommandError::err(text));
     }
-    let (payload, version) = (call.word(2), RDB_VERSION.get(call.release()));
+    let (payload, version) = (call.arg(2), RDB_VERSION.get(call.release()));
     let codes = call.decode(|limit| rdb::restore_libraries_within(payload, version, limit))?;
     let codes = codes.map_err(|why| {
         CommandError::fixed(match why {
-            rdb::Unreadable::Footer => "ERR DUMP payload version or checksum are wrong",
-            rdb::Unreadable::Value => "ERR given type is not a function",
+            rdb::RestoreError::Footer => "ERR DUMP payload version or checksum are wrong",
+            rdb::RestoreError::Value => "ERR given type is not a function",
         })
     })?;
     let mut libraries = match flushes {
@@ -131,7 +131,7 @@ fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         if !replaces && libraries.0.contains_key(&name) {
             return Err(CommandError::err(format_args!("Library {name} already exists")));
         }
-        libraries.insert(name, library).map_err(|taken| is_taken(&taken))?;
+        libraries.insert(name, library).map_err(|taken| duplicate_function(&taken))?;
     }
     set(call, libraries);
     Ok(Reply::ok())
@@ -150,14 +150,14 @@ fn list(call: &CommandCall<'_, '_>) -> CommandResult {
             pattern = Some(given.ok_or(CommandError::err("library name argument was not given"))?);
             at += 2;
         } else {
-            let unknown = format_args!("Unknown argument {}", text(call.word(at))).to_string();
+            let unknown = format_args!("Unknown argument {}", text(call.arg(at))).to_string();
             return Err(CommandError::err(unknown));
         }
     }
     let is_wanted =
         |name: &str| pattern.is_none_or(|pattern| glob::matches(pattern, name.as_bytes()));
     let libraries = call.node.keys.libraries.0.iter().filter(|(name, _)| is_wanted(name));
-    Ok(Reply::Array(libraries.map(|(name, its)| describe(name, its, with_code)).collect()))
+    Ok(Reply::Array(libraries.map(|(name, library)| describe(name, library, with_code)).collect()))
 }
 
 fn describe(name: &str, library: &Library, with_code: bool) -> Reply {
@@ -171,13 +171,13 @@ fn describe(name: &str, library: &Library, with_code: bool) -> Reply {
         ])
     });
     let functions = Reply::Array(functions.collect());
-    let told = [
+    let fields = [
         ("library_name", Reply::bulk(name)),
         ("engine", Reply::bulk("LUA")),
         ("functions", functions),
     ];
     let code = with_code.then(|| ("library_code", Reply::bulk(&*library.code)));
-    Reply::map(told.into_iter().chain(code))
+    Reply::map(fields.into_iter().chain(code))
 }
 
 fn stats(libraries: &Libraries, running: Reply) -> Reply {
@@ -200,7 +200,7 @@ mod tests {
 
     fn cluster() -> Lab {
         let mut lab = Lab::formed(3, 3, 15_000);
-        lab.follow_version(Version::named("redis-7.0").unwrap());
+        lab.set_version(Version::named("redis-7.0").unwrap());
         lab.run(4_000);
         assert_eq!(
             lab.ask_as(0, CLIENT, args(["FUNCTION", "LOAD", LIBRARY])),
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_have_the_functions_of_their_master() {
+    fn functions_are_replicated() {
         let mut lab = cluster();
         assert_eq!(lab.ask(0, "FCALL put 1 {b} 5"), Reply::ok());
         lab.ask(3, "READONLY");
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn functions_outlive_the_process_like_keys() {
+    fn functions_are_saved_in_the_rdb() {
         let mut lab = cluster();
         assert_eq!(lab.ask(0, "SAVE"), Reply::ok());
         let saved = lab.node(0).server.storage.file.as_ref().unwrap();

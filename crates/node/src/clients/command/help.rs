@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn help_is_that_of_the_release() {
+    fn help_depends_on_the_release() {
         let names = |release, name: &str| lines(release).iter().any(|line| line.starts_with(name));
         assert!(!names(Release::Redis(6, 2, 3), "SHARDS"));
         assert!(names(Release::Redis(7, 0, 15), "SHARDS"));

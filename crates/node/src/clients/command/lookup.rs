@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use crate::clients::command::spec::{Action, Spec, Traits, V6_2};
+use crate::clients::command::spec::{Action, Spec, CommandFlags, V6_2};
 use crate::clients::command::table::COMMANDS;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
@@ -123,11 +123,11 @@ pub fn is_later_and_not_modelled<W: AsRef<[u8]>>(words: &[W]) -> bool {
 
 /// Returns true if a command has no side effects beyond its own connection.
 #[must_use]
-pub fn only_asks(args: &[Vec<u8>]) -> bool {
+pub fn is_query(args: &[Vec<u8>]) -> bool {
     let Some(spec) = spec_of(args) else { return true };
     let is_given =
         |word: &&str| args.get(1).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
-    spec.traits.any(Traits::READONLY | Traits::QUERY) || spec.queries.iter().any(is_given)
+    spec.flags.any(CommandFlags::READONLY | CommandFlags::QUERY) || spec.queries.iter().any(is_given)
 }
 
 #[cfg(test)]
@@ -136,7 +136,7 @@ mod tests {
     use sim_store::resp::args;
 
     #[test]
-    fn commands_are_sorted_and_know_their_numbers() {
+    fn commands_are_sorted_and_numbered() {
         assert!(names().is_sorted_by(|a, b| a < b));
         assert_eq!(names().count(), 224);
         assert!(COMMANDS.iter().enumerate().all(|(number, spec)| spec.number == number));
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn there_are_as_many_as_command_list_tells() {
+    fn subcommand_count_matches_command_list() {
         let count = |release| -> usize {
             let groups = COMMANDS.iter().flat_map(|spec| spec.subcommands);
             groups.filter(|group| group.since.is_in(release)).map(|group| group.names.len()).sum()
@@ -197,15 +197,15 @@ mod tests {
     }
 
     #[test]
-    fn what_reads_only_asks_and_what_writes_or_administrates_does_not() {
-        let asks = |words: &str| only_asks(&args(words.split(' ')));
+    fn only_reads_are_queries() {
+        let is_query_text = |words: &str| is_query(&args(words.split(' ')));
         for question in
             ["GET a", "info replication", "Cluster NODES", "config get port", "nonsense"]
         {
-            assert!(asks(question), "{question}");
+            assert!(is_query_text(question), "{question}");
         }
-        for deed in ["set a 1", "config set port 1", "cluster forget x", "publish a b", "client"] {
-            assert!(!asks(deed), "{deed}");
+        for command in ["set a 1", "config set port 1", "cluster forget x", "publish a b", "client"] {
+            assert!(!is_query_text(command), "{command}");
         }
     }
 
@@ -213,9 +213,9 @@ mod tests {
     fn no_query_writes() {
         for spec in COMMANDS
             .iter()
-            .filter(|spec| spec.traits.any(Traits::QUERY) || !spec.queries.is_empty())
+            .filter(|spec| spec.flags.any(CommandFlags::QUERY) || !spec.queries.is_empty())
         {
-            assert!(!spec.traits.any(Traits::WRITE | Traits::MAY_REPLICATE), "{}", spec.name);
+            assert!(!spec.flags.any(CommandFlags::WRITE | CommandFlags::MAY_REPLICATE), "{}", spec.name);
         }
     }
 }

@@ -7,13 +7,13 @@ use crate::clients::command::transaction::{self, Execution};
 use crate::clients::command::{CommandCall, CommandError, ControlResult, known, wait};
 use crate::effect::{CallError, CallResult, Ctx, Effect, LinkId};
 use sim_store::id::Endpoint;
-use sim_store::keys::rdb::{self, Unreadable};
+use sim_store::keys::rdb::{self, RestoreError};
 use sim_store::resp::{self, Args, args};
 use sim_store::resp3::Reply;
 use sim_store::time::{Millis, Span};
 
 pub(super) fn dump(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let key = call.word(1);
+    let key = call.arg(1);
     Ok(call.db().read(key).map_or(Reply::Nil, |value| Reply::Bulk(rdb::dump(value))))
 }
 
@@ -54,7 +54,7 @@ fn restore_options(words: &[Vec<u8>]) -> Result<RestoreOptions, CommandError> {
 /// Implements `RESTORE key ttl dump [REPLACE] [ABSTTL] [IDLETIME s] [FREQ n]`, and RESTORE-ASKING
 /// for a slot that is being imported (§11.6).
 pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let key = call.word(1);
+    let key = call.arg(1);
     let options = restore_options(&call.args[4..])?;
     if !options.replace && call.db().exists(key) {
         return Err(CommandError::fixed("BUSYKEY Target key name already exists."));
@@ -63,11 +63,11 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if ttl < 0 {
         return Err(CommandError::fixed("ERR Invalid TTL value, must be >= 0"));
     }
-    let payload = call.word(3);
+    let payload = call.arg(3);
     let value = call.decode(|limit| rdb::restore_within(payload, limit))?;
     let value = value.map_err(|unreadable| match unreadable {
-        Unreadable::Footer => CommandError::fixed("ERR DUMP payload version or checksum are wrong"),
-        Unreadable::Value => CommandError::fixed("ERR Bad data format"),
+        RestoreError::Footer => CommandError::fixed("ERR DUMP payload version or checksum are wrong"),
+        RestoreError::Value => CommandError::fixed("ERR Bad data format"),
     })?;
     let base = if options.absolute { Millis(0) } else { call.now() };
     let deadline = (ttl != 0).then(|| base + Millis(ttl));
@@ -85,7 +85,7 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
 pub(crate) struct PendingMigrate {
     client: LinkId,
     /// The payload to resend if the first connection fails before any key is acknowledged.
-    again: Option<MigratePayload>,
+    retry: Option<MigratePayload>,
     /// The keys that were sent, in order.
     keys: Vec<Vec<u8>>,
     /// The number of replies (AUTH, SELECT) that precede the per-key replies.
@@ -119,7 +119,7 @@ struct MigrateArgs<'a> {
     database: i64,
 }
 
-fn order<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>, CommandError> {
+fn parse_migrate_args<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>, CommandError> {
     /// The timeout in milliseconds used when the argument is zero or negative.
     const DEFAULT_TIMEOUT: i64 = 1_000;
     let words = call.args;
@@ -159,36 +159,36 @@ fn order<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>, CommandError
 
 /// Implements `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password] [KEYS key …]`.
 pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let order = order(call)?;
+    let options = parse_migrate_args(call)?;
     let present: Vec<Vec<u8>> =
-        order.keys.iter().filter(|key| call.db().read(*key).is_some()).cloned().collect();
+        options.keys.iter().filter(|key| call.db().read(*key).is_some()).cloned().collect();
     if present.is_empty() {
         return Ok(CommandOutcome::Reply(Reply::Status("NOKEY".to_owned())));
     }
-    let (Ok(ip), Ok(port)) = (text(call.word(1)).parse(), text(call.word(2)).parse()) else {
+    let (Ok(ip), Ok(port)) = (text(call.arg(1)).parse(), text(call.arg(2)).parse()) else {
         // Hostnames are not resolved, so anything but an IP address and a valid port is
         // unreachable.
         return Err(unreachable());
     };
-    let mut requests: Vec<Args> = order.auth.into_iter().collect();
-    requests.push(args(["SELECT".to_owned(), order.database.to_string()]));
+    let mut requests: Vec<Args> = options.auth.into_iter().collect();
+    requests.push(args(["SELECT".to_owned(), options.database.to_string()]));
     let preamble = requests.len();
-    requests.extend(present.iter().filter_map(|key| send(call, key, order.replace)));
+    requests.extend(present.iter().filter_map(|key| restore_command(call, key, options.replace)));
     let to = Endpoint { ip: Some(ip), port, cport: 0, pport: 0 };
-    let sending = MigratePayload { to, requests, timeout: order.timeout };
+    let sending = MigratePayload { to, requests, timeout: options.timeout };
     call.ctx.out.effects.push(sending.clone().call());
-    Ok(CommandOutcome::Awaits(Box::new(PendingMigrate {
+    Ok(CommandOutcome::Migrating(Box::new(PendingMigrate {
         client: call.client,
-        again: Some(sending),
+        retry: Some(sending),
         keys: present,
         preamble,
-        copy: order.copy,
+        copy: options.copy,
         execution: None,
     })))
 }
 
 /// Builds the RESTORE command for one key.
-fn send(call: &CommandCall<'_, '_>, key: &[u8], replace: bool) -> Option<Args> {
+fn restore_command(call: &CommandCall<'_, '_>, key: &[u8], replace: bool) -> Option<Args> {
     let entry = call.node.keys.get(key)?;
     let ttl = entry.expires.map_or(0, |deadline| (deadline - call.now()).0.max(1));
     let dump = rdb::dump(&entry.value);
@@ -206,19 +206,19 @@ fn unreachable() -> CommandError {
 
 /// Resumes a pending MIGRATE once the call to the target has completed (§11.16).
 pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
-    let Some(mut awaited) = node.clients.awaited.take() else { return };
+    let Some(mut awaited) = node.clients.pending_migrate.take() else { return };
     let CallResult { replies, error } = result;
     let broken = matches!(error, Some(CallError::Refused | CallError::Lost));
     if broken
         && replies.len() <= awaited.preamble
-        && let Some(sending) = awaited.again.take()
+        && let Some(sending) = awaited.retry.take()
     {
         ctx.out.effects.push(sending.call());
-        node.clients.awaited = Some(awaited);
+        node.clients.pending_migrate = Some(awaited);
         return;
     }
     let PendingMigrate { client, keys, preamble, copy, execution, .. } = *awaited;
-    let settled = settle(node, ctx, &keys, preamble, copy, &replies);
+    let settled = apply_restore_replies(node, ctx, &keys, preamble, copy, &replies);
     let reply = match (settled, error.map(failure)) {
         // An error reply from the target takes precedence over an I/O error.
         (Err(refusal), _) => refusal.into(),
@@ -233,7 +233,7 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
         None => CommandOutcome::Reply(reply),
     };
     conclude(node, client, outcome, false, ctx);
-    wait::catch_up(node, client, ctx);
+    wait::process_pending(node, client, ctx);
 }
 
 /// Maps a failed call to MIGRATE's error. Redis connects without blocking, so it reports connection
@@ -248,7 +248,7 @@ fn failure(error: CallError) -> CommandError {
 }
 
 /// Deletes the keys that the target accepted, and returns the first error it reported.
-fn settle(
+fn apply_restore_replies(
     node: &mut Node,
     ctx: &mut Ctx<'_>,
     keys: &[Vec<u8>],
@@ -256,12 +256,12 @@ fn settle(
     copy: bool,
     replies: &[resp::Reply],
 ) -> CommandResult {
-    let (before, about_keys) = replies.split_at(preamble.min(replies.len()));
+    let (before, key_replies) = replies.split_at(preamble.min(replies.len()));
     let refused = before.iter().find_map(resp::Reply::error);
     // An AUTH or SELECT error is only reported once at least one RESTORE reply has arrived.
-    let mut error = refused.filter(|_| !about_keys.is_empty());
+    let mut error = refused.filter(|_| !key_replies.is_empty());
     let mut deleted = vec![b"DEL".to_vec()];
-    for (key, reply) in keys.iter().zip(about_keys) {
+    for (key, reply) in keys.iter().zip(key_replies) {
         match refused.or(reply.error()) {
             Some(text) => error = error.or(Some(text)),
             None if !copy => {

@@ -14,7 +14,7 @@ mod cluster;
 mod connection;
 mod db;
 mod debug;
-mod demand;
+mod memory_demand;
 mod diagnostics;
 mod flush;
 mod function;
@@ -46,23 +46,23 @@ pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};
 pub(crate) use error::{BAD_PASSWORD, CommandError, NOT_AUTHENTICATED};
 pub(crate) use lookup::{baseline, known};
-pub use lookup::{is_later_and_not_modelled, is_modelled, later, names, only_asks, spec_of};
+pub use lookup::{is_later_and_not_modelled, is_modelled, later, names, is_query, spec_of};
 pub use migrate::call_done;
 pub(crate) use outcome::{CommandOutcome, ControlResult};
 pub(crate) use script::ScriptCache;
-pub(crate) use shard_channels::is_about_them as is_about_shard_channels;
-pub(crate) use spec::{Spec, Traits};
+pub(crate) use shard_channels::is_shard_channel_command as is_about_shard_channels;
+pub(crate) use spec::{Spec, CommandFlags};
 
 use std::sync::Arc;
 
 use crate::Node;
-use crate::clients::client::{Block, Client, Standing};
-use crate::clients::command::monitor::ShownSource;
+use crate::clients::client::{Block, Client, ClientFlags};
+use crate::clients::command::monitor::MonitorSource;
 use crate::clients::command::spec::Action;
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::redirect;
 use crate::effect::{Ctx, LinkId};
-use crate::persistence::storage::WhatToSave;
+use crate::persistence::storage::ShutdownSave;
 use sim_store::commands::error;
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::Args;
@@ -98,11 +98,11 @@ pub fn execute(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<
 }
 
 /// Cleans up after a client disconnects.
-pub fn client_gone(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
+pub fn client_disconnected(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
     if node.clients.get(client).is_some() {
         node.log(ctx, Level::Verbose, format_args!("Client closed connection"));
     }
-    node.clients.leave(client);
+    node.clients.remove(client);
     node.replica_gone(ctx, client);
 }
 
@@ -123,13 +123,13 @@ fn dispatch(
     ctx: &mut Ctx<'_>,
 ) -> CommandOutcome {
     if args[0].eq_ignore_ascii_case(b"quit") {
-        return CommandOutcome::Farewell(Reply::ok());
+        return CommandOutcome::ReplyAndClose(Reply::ok());
     }
     let release = node.config.version.release();
     let spec = lookup::find_in(&args[0], release);
     if AUTH_PRECEDES_LOOKUP.is_in(release)
-        && !spec.is_some_and(|spec| spec.traits.any(Traits::NO_AUTH))
-        && acl::is_unknown(node, client)
+        && !spec.is_some_and(|spec| spec.flags.any(CommandFlags::NO_AUTH))
+        && acl::needs_auth(node, client)
     {
         return reject(node, client, spec, CommandError::NOT_AUTHENTICATED);
     }
@@ -137,24 +137,24 @@ fn dispatch(
         let error = unknown::command(args, release);
         return reject(node, client, None, error);
     };
-    let mut standing = Standing::default();
+    let mut flags = ClientFlags::default();
     if let Some(state) = node.clients.get_mut(client) {
         let lists_subcommand =
-            spec.traits.any(Traits::LISTS_SUBCOMMAND) && SUBCOMMANDS_ARE_COMMANDS.is_in(release);
+            spec.flags.any(CommandFlags::LISTS_SUBCOMMAND) && SUBCOMMANDS_ARE_COMMANDS.is_in(release);
         let subcommand = lists_subcommand.then(|| spec.subcommand(args, release)).flatten();
         state.registration.last_command = subcommand.unwrap_or(spec.name);
-        standing = state.standing();
+        flags = state.flags();
     }
-    let slot = match check(node, client, standing, spec, args, ctx) {
+    let slot = match check(node, client, flags, spec, args, ctx) {
         Ok(slot) => slot,
-        Err(instead) => {
-            if matches!(instead, CommandOutcome::Reply(_)) {
+        Err(rejection) => {
+            if matches!(rejection, CommandOutcome::Reply(_)) {
                 node.server.stats.of_command(spec).rejected += 1;
             }
-            return instead;
+            return rejection;
         }
     };
-    let outcome = if standing.in_transaction && !transaction::runs_at_once(spec) {
+    let outcome = if flags.in_transaction && !transaction::runs_at_once(spec) {
         if let Err(cause) = node.reserve_memory(ctx, args.footprint()) {
             return reject(node, client, Some(spec), cause.into());
         }
@@ -176,13 +176,13 @@ fn dispatch(
 fn check(
     node: &mut Node,
     client: LinkId,
-    standing: Standing,
+    flags: ClientFlags,
     spec: &'static Spec,
     args: &Arc<Args>,
     ctx: &mut Ctx<'_>,
 ) -> Result<Option<Slot>, CommandOutcome> {
     let release = node.config.version.release();
-    if !spec.takes(args.len()) && !spec.takes_options(release, args.len()) {
+    if !spec.accepts_argc(args.len()) && !spec.takes_options(release, args.len()) {
         return Err(reject(node, client, Some(spec), CommandError::arity(spec.name)));
     }
     if let Err(error) = acl::check(node, client, spec, args, ctx) {
@@ -194,25 +194,25 @@ fn check(
     }
     let mut slot = None;
     if spec.may_have_keys() || spec.name == "exec" {
-        slot = redirect::check(node, client, standing, spec, args, ctx).map_err(|redirect| {
+        slot = redirect::check(node, client, flags, spec, args, ctx).map_err(|redirect| {
             let error = CommandError::coded(redirect.text(node, ctx));
             transaction::redirected(node, client, spec, error)
         })?;
     }
     let traits = transaction::traits(node, client, spec);
-    if let Err(error) = check_role(node, client, standing, spec, traits) {
+    if let Err(error) = check_role(node, client, flags, spec, traits) {
         return Err(reject(node, client, Some(spec), error));
     }
     if let Some(error) = script::refusal(node, spec, args) {
         return Err(reject(node, client, Some(spec), error));
     }
     // With `replicas-know-open-slots`, SETSLOT is replicated, so a write pause blocks it (§8.5.3).
-    let is_told_on = || {
+    let is_replicated = || {
         node.config.version.has(Rule::ReplicasKnowOpenSlots)
             && spec.subcommand(args, release) == Some("cluster|setslot")
     };
-    if node.holds_back(client, traits)
-        || node.holds_back(client, Traits::MAY_REPLICATE) && is_told_on()
+    if node.is_paused_for(client, traits)
+        || node.is_paused_for(client, CommandFlags::MAY_REPLICATE) && is_replicated()
     {
         return Err(CommandOutcome::Blocked(Block::Paused(Arc::clone(args))));
     }
@@ -223,20 +223,20 @@ fn check(
 fn check_role(
     node: &Node,
     client: LinkId,
-    standing: Standing,
+    flags: ClientFlags,
     spec: &Spec,
-    traits: Traits,
+    traits: CommandFlags,
 ) -> Result<(), CommandError> {
     let config = &node.config;
     let is_replica = node.replication.master.is_some();
-    let writes = traits.any(Traits::WRITE);
+    let writes = traits.any(CommandFlags::WRITE);
     if writes && node.lacks_good_replicas() {
         return Err(CommandError::NO_REPLICAS);
     }
     if writes && is_replica && config.replica_read_only {
         return Err(CommandError::fixed(READONLY));
     }
-    if standing.listens && !publish::may_be_said_while_listening(spec) {
+    if flags.is_subscriber && !publish::is_allowed_in_subscriber_mode(spec) {
         let kinds = SUBSCRIBE_PREFIXES.get(config.version.release());
         return Err(CommandError::err(format_args!(
             "Can't execute '{}': only ({kinds})SUBSCRIBE / ({kinds})UNSUBSCRIBE / PING / QUIT / RESET \
@@ -244,16 +244,16 @@ fn check_role(
             spec.name
         )));
     }
-    let cut_off = is_replica && !node.replication.upstream.is_connected();
-    if cut_off
+    let link_is_down = is_replica && !node.replication.upstream.is_connected();
+    if link_is_down
         && !config.replica_serve_stale_data
-        && !transaction::all_have(node, client, spec, Traits::STALE)
+        && !transaction::all_have(node, client, spec, CommandFlags::STALE)
     {
         return Err(CommandError::fixed(
             "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
         ));
     }
-    if node.is_loading() && !transaction::all_have(node, client, spec, Traits::LOADING) {
+    if node.is_loading() && !transaction::all_have(node, client, spec, CommandFlags::LOADING) {
         return Err(CommandError::fixed(LOADING));
     }
     Ok(())
@@ -273,22 +273,22 @@ fn call(
     let (dirty, done) = (node.server.storage.dirty, ctx.out.effects.len());
     let sent = node.replication.history.offset;
     let source = if node.clients.scripts.is_running {
-        ShownSource::Script
+        MonitorSource::Script
     } else {
-        ShownSource::Client(client)
+        MonitorSource::Client(client)
     };
-    if script::is_run_by(spec) {
-        monitor::show(node, source, spec, args, ctx);
+    if script::is_script_command(spec) {
+        monitor::feed(node, source, spec, args, ctx);
     }
     let outer = node.clients.tracked.writer.replace(client);
     let mut call =
-        CommandCall { node, ctx, client, args, spec, slot, in_exec, instead: Vec::new() };
+        CommandCall { node, ctx, client, args, spec, slot, in_exec, rewritten: Vec::new() };
     let result = call.admit().and_then(|()| match spec.action {
         Action::Data(command) => command(&mut call.db()).map(CommandOutcome::Reply),
         Action::Blocking(command) => command(&mut call.db()).map(CommandOutcome::from),
         Action::Answer(command) => command(&mut call).map(CommandOutcome::Reply),
         Action::InCluster(command) if call.node.in_cluster_mode() => {
-            cluster::ask_replicas(&mut call)
+            cluster::replicate_setslot_first(&mut call)
                 .map_or_else(|| command(&mut call).map(CommandOutcome::Reply), Ok)
         }
         Action::InCluster(_) => Err(CommandError::NO_CLUSTER),
@@ -298,23 +298,23 @@ fn call(
     });
     let mut outcome = result.unwrap_or_else(CommandOutcome::from);
     call.check_reply(&mut outcome);
-    let instead = call.instead;
+    let instead = call.rewritten;
     node.clients.tracked.writer = outer;
-    if node.clients.tracked.is_used() && spec.traits.any(Traits::READONLY) {
+    if node.clients.tracked.is_used() && spec.flags.any(CommandFlags::READONLY) {
         node.clients.note_reads(client, spec.key_positions(args).map(|at| &args[at]));
     }
-    if !script::is_run_by(spec) {
-        monitor::show(node, source, spec, args, ctx);
+    if !script::is_script_command(spec) {
+        monitor::feed(node, source, spec, args, ctx);
     }
     // EXEC and scripts propagate each of their commands individually.
-    let is_done = spec.name == "exec" || script::is_run_by(spec);
-    if node.server.storage.dirty > dirty && !is_done {
+    let already_propagated = spec.name == "exec" || script::is_script_command(spec);
+    if node.server.storage.dirty > dirty && !already_propagated {
         propagate::changed(node, ctx, slot, args, instead);
     }
     let failed = matches!(&outcome, CommandOutcome::Reply(reply) if reply.error().is_some());
     node.server.stats.count_call(spec, failed);
     let took = slowlog::slept(&ctx.out.effects[done..]);
-    slowlog::note(node, client, spec, args, took, ctx);
+    slowlog::record(node, client, spec, args, took, ctx);
     let written = node.replication.history.offset;
     if let Some(slot) = slot.filter(|_| !in_exec) {
         let cost = (took, written.saturating_sub(sent));
@@ -338,7 +338,7 @@ fn reject(
 
 /// Returns the state of the client that sent the current command.
 fn state<'n>(node: &'n mut Node, client: LinkId, ctx: &Ctx<'_>) -> &'n mut Client {
-    node.clients.enter(client, ctx.now.secs())
+    node.clients.get_or_insert(client, ctx.now.secs())
 }
 
 /// Shuts the server down in response to SIGTERM (Appendix B.1).
@@ -346,7 +346,7 @@ pub fn shutdown(node: &mut Node, ctx: &mut Ctx<'_>) {
     if node.hands_over_at_sigterm() {
         // The failover may take a while, and the server keeps running until it finishes.
         node.process.terminating = false;
-        return node.hand_over_and_exit(ctx, WhatToSave::Configured);
+        return node.hand_over_and_exit(ctx, ShutdownSave::Configured);
     }
     node.terminate(ctx);
 }
@@ -367,7 +367,7 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
 #[inline]
 pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.waiting.is_empty() {
-        wait::release(node, ctx);
+        wait::unblock_ready(node, ctx);
         // Every real release saves nodes.conf before this point, so changes made by these commands
         // are not saved until the next event loop iteration.
         if node.config.version.has(Rule::MovedSlotsAreSynced) {

@@ -2,7 +2,7 @@
 
 use crate::Node;
 use crate::clients::command::error::CommandResult;
-use crate::clients::command::{CommandCall, CommandError, Spec, Traits, client_address, state};
+use crate::clients::command::{CommandCall, CommandError, Spec, CommandFlags, client_address, state};
 use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::text::quoted;
@@ -20,30 +20,30 @@ pub(super) fn monitor(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// The origin of a command, as shown by MONITOR.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ShownSource {
+pub(super) enum MonitorSource {
     Client(LinkId),
     Script,
 }
 
 /// Sends a command to all MONITOR clients. Admin commands are skipped.
 #[inline]
-pub(super) fn show(
+pub(super) fn feed(
     node: &Node,
-    source: ShownSource,
+    source: MonitorSource,
     spec: &Spec,
     args: &[Vec<u8>],
     ctx: &mut Ctx<'_>,
 ) {
-    if !node.clients.monitors.is_empty() && !spec.traits.any(Traits::ADMIN) {
-        show_to_all(node, source, spec, args, ctx);
+    if !node.clients.monitors.is_empty() && !spec.flags.any(CommandFlags::ADMIN) {
+        feed_all(node, source, spec, args, ctx);
     }
 }
 
-fn show_to_all(node: &Node, source: ShownSource, spec: &Spec, args: &[Vec<u8>], ctx: &mut Ctx<'_>) {
+fn feed_all(node: &Node, source: MonitorSource, spec: &Spec, args: &[Vec<u8>], ctx: &mut Ctx<'_>) {
     let micros = ctx.now.0;
     let source = match source {
-        ShownSource::Client(link) => client_address(node, link),
-        ShownSource::Script => "lua".to_owned(),
+        MonitorSource::Client(link) => client_address(node, link),
+        MonitorSource::Script => "lua".to_owned(),
     };
     let mut line = format!("{}.{:06} [0 {source}]", micros / 1_000_000, micros % 1_000_000);
     for (at, word) in args.iter().enumerate() {
@@ -68,7 +68,7 @@ mod tests {
     use sim_store::resp::Reply;
 
     #[test]
-    fn a_monitor_sees_commands_after_their_end_and_scripts_before() {
+    fn monitor_shows_commands_and_redacts_auth() {
         let mut lab = Lab::formed(1, 0, 15_000);
         lab.run(3_000);
         let watcher = LinkId(1_000_051);

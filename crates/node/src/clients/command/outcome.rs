@@ -14,11 +14,11 @@ pub(crate) enum CommandOutcome {
     /// Zero or more replies.
     Replies(Vec<Reply>),
     /// A final reply, after which the connection is closed.
-    Farewell(Reply),
+    ReplyAndClose(Reply),
     /// The client is blocked.
     Blocked(Block),
     /// The whole server is blocked on a synchronous MIGRATE call.
-    Awaits(Box<PendingMigrate>),
+    Migrating(Box<PendingMigrate>),
 }
 
 /// The result of a command that can block, close the connection or send several replies.
@@ -51,7 +51,7 @@ pub(super) fn conclude(
     match outcome {
         CommandOutcome::Reply(reply) => {
             let wanted = finish(node, client, asking);
-            answer(node, client, reply, wanted, true, ctx);
+            send_reply(node, client, reply, wanted, true, ctx);
         }
         CommandOutcome::Replies(replies) => {
             let wanted = finish(node, client, asking);
@@ -59,17 +59,17 @@ pub(super) fn conclude(
             let reply = replies.iter().position(|reply| !matches!(reply, Reply::Push(_)));
             let last = reply.or(replies.len().checked_sub(1));
             for (at, reply) in replies.into_iter().enumerate() {
-                answer(node, client, reply, wanted, Some(at) == last, ctx);
+                send_reply(node, client, reply, wanted, Some(at) == last, ctx);
             }
         }
-        CommandOutcome::Farewell(reply) => {
+        CommandOutcome::ReplyAndClose(reply) => {
             let wanted = finish(node, client, asking);
-            answer(node, client, reply, wanted, true, ctx);
-            node.clients.leave(client);
+            send_reply(node, client, reply, wanted, true, ctx);
+            node.clients.remove(client);
             ctx.out.effects.push(Effect::CloseClient(client));
         }
         CommandOutcome::Blocked(block) => node.clients.block(client, block),
-        CommandOutcome::Awaits(awaited) => node.clients.awaited = Some(awaited),
+        CommandOutcome::Migrating(awaited) => node.clients.pending_migrate = Some(awaited),
     }
 }
 
@@ -96,7 +96,7 @@ fn finish(node: &mut Node, client: LinkId, asking: bool) -> bool {
 }
 
 #[inline(always)]
-fn answer(
+fn send_reply(
     node: &mut Node,
     client: LinkId,
     reply: Reply,

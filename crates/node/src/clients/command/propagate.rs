@@ -17,7 +17,7 @@ use sim_store::slot::Slot;
 
 /// Tracks whether propagated commands need to be wrapped in MULTI and EXEC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Transacting {
+pub(crate) enum MultiState {
     /// Not in a transaction.
     #[default]
     No,
@@ -33,14 +33,14 @@ pub(super) fn changed(
     ctx: &mut Ctx<'_>,
     slot: Option<Slot>,
     args: &Arc<Args>,
-    instead: Vec<Args>,
+    rewritten: Vec<Args>,
 ) {
     if !node.records_writes() || node.clients.scripts.is_unreplicated {
         return;
     }
-    match instead.is_empty() {
+    match rewritten.is_empty() {
         true => node.propagate_in(ctx, slot, Arc::clone(args)),
-        false => atomically(node, ctx, slot, instead),
+        false => atomically(node, ctx, slot, rewritten),
     }
 }
 
@@ -53,23 +53,23 @@ pub(super) fn atomically(
 ) {
     let outer = (commands.len() > 1).then(|| begin(node));
     commands.into_iter().for_each(|args| node.propagate_in(ctx, slot, args));
-    if outer == Some(Transacting::No) {
+    if outer == Some(MultiState::No) {
         end(node, ctx);
     }
 }
 
 /// Starts wrapping propagated commands in a transaction. Returns the previous state.
-pub(super) fn begin(node: &mut Node) -> Transacting {
+pub(super) fn begin(node: &mut Node) -> MultiState {
     let before = node.replication.transacting;
-    if before == Transacting::No {
-        node.replication.transacting = Transacting::Begun;
+    if before == MultiState::No {
+        node.replication.transacting = MultiState::Begun;
     }
     before
 }
 
 /// Ends the transaction, propagating EXEC if MULTI was propagated.
 pub(super) fn end(node: &mut Node, ctx: &mut Ctx<'_>) {
-    if std::mem::take(&mut node.replication.transacting) == Transacting::Announced {
+    if std::mem::take(&mut node.replication.transacting) == MultiState::Announced {
         node.propagate(ctx, args(["EXEC"]));
     }
 }
@@ -91,7 +91,7 @@ impl Node {
             spec,
             slot: write.slot(),
             in_exec: false,
-            instead: Vec::new(),
+            rewritten: Vec::new(),
         };
         if matches!(spec.action, Action::Data(_) | Action::Answer(_) | Action::InCluster(_)) {
             // The result can be ignored because the master only propagates writes that succeeded.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandOutcome, ControlResult, Spec, state};
-use crate::clients::pubsub::{self, Listeners};
+use crate::clients::pubsub::{self, Subscribers};
 use crate::effect::Effect;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
@@ -14,7 +14,7 @@ use sim_store::text::glob;
 const REPLY_PRECEDES_OWN_MESSAGE: Since = Since::redis(7, 2);
 
 /// Returns true if a RESP2 client may run this command in subscriber mode.
-pub(super) fn may_be_said_while_listening(spec: &Spec) -> bool {
+pub(super) fn is_allowed_in_subscriber_mode(spec: &Spec) -> bool {
     matches!(
         spec.name,
         "ping"
@@ -29,13 +29,13 @@ pub(super) fn may_be_said_while_listening(spec: &Spec) -> bool {
 }
 
 /// Builds a subscribe or unsubscribe confirmation with the client's current subscription count.
-fn confirmation(call: &mut CommandCall<'_, '_>, done: &str, name: Option<&[u8]>) -> Reply {
-    confirmed(done, name, state(call.node, call.client, call.ctx).subscriptions())
+fn confirmation(call: &mut CommandCall<'_, '_>, kind: &str, name: Option<&[u8]>) -> Reply {
+    confirmed(kind, name, state(call.node, call.client, call.ctx).subscriptions())
 }
 
-pub(super) fn confirmed(done: &str, name: Option<&[u8]>, count: usize) -> Reply {
+pub(super) fn confirmed(kind: &str, name: Option<&[u8]>, count: usize) -> Reply {
     let name = name.map_or(Reply::Nil, Reply::bulk);
-    Reply::Push(vec![Reply::bulk(done), name, Reply::Int(count as i64)])
+    Reply::Push(vec![Reply::bulk(kind), name, Reply::Int(count as i64)])
 }
 
 /// Implements `SUBSCRIBE channel [channel …]`.
@@ -105,13 +105,13 @@ pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
 /// Implements PUBLISH. The message is broadcast on the cluster bus, or replicated in standalone
 /// mode, but the reply only counts local subscribers (§4.7).
 pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let (channel, message) = (call.word(1), call.word(2));
+    let (channel, message) = (call.arg(1), call.arg(2));
     let before = call.ctx.out.effects.len();
     let receivers = call.node.deliver(call.ctx, channel, message);
     if call.node.in_cluster_mode() {
         call.node.with_bus(call.ctx, |bus, ctx| bus.broadcast_publish(ctx, channel, message));
     } else {
-        call.node.tell_replicas(call.ctx, call.args.to_vec());
+        call.node.propagate_to_replicas(call.ctx, call.args.to_vec());
     }
     Ok(published(call, receivers, before))
 }
@@ -142,7 +142,7 @@ pub(super) fn pubsub(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subscriptions = &call.node.clients.subscriptions;
     match call.args {
         [_, _] if call.is(1, "help") => Ok(call.help()),
-        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         [_, _, pattern @ ..] if call.is(1, "channels") && pattern.len() <= 1 => {
             Ok(matching(&subscriptions.channels, pattern))
         }
@@ -150,7 +150,7 @@ pub(super) fn pubsub(call: &mut CommandCall<'_, '_>) -> CommandResult {
             Ok(matching(&subscriptions.shard_channels, pattern))
         }
         [_, _, ..] if call.is(1, "channels") || call.is(1, "shardchannels") => {
-            Err(call.wrong_words())
+            Err(call.subcommand_syntax_error())
         }
         [_, _, names @ ..] if call.is(1, "numsub") => Ok(counts(&subscriptions.channels, names)),
         [_, _, names @ ..] if call.is(1, "shardnumsub") => {
@@ -161,14 +161,14 @@ pub(super) fn pubsub(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-fn matching(channels: &Listeners, pattern: &[Vec<u8>]) -> Reply {
+fn matching(channels: &Subscribers, pattern: &[Vec<u8>]) -> Reply {
     let pattern = pattern.first().map_or(b"*".as_slice(), Vec::as_slice);
     let matching = channels.keys().filter(|channel| glob::matches(pattern, channel));
     Reply::Array(matching.map(Reply::bulk).collect())
 }
 
 /// Returns each channel name followed by its subscriber count.
-fn counts(channels: &Listeners, names: &[Vec<u8>]) -> Reply {
+fn counts(channels: &Subscribers, names: &[Vec<u8>]) -> Reply {
     let counts = names.iter().flat_map(|name| {
         let count = channels.get(name).map_or(0, Vec::len);
         [Reply::bulk(name), Reply::Int(count as i64)]

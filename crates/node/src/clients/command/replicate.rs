@@ -41,7 +41,7 @@ pub(super) fn replconf(call: &mut CommandCall<'_, '_>) -> ControlResult {
 /// Implements SYNC. The client receives the snapshot but, unlike with real Redis, not the
 /// replication stream that follows.
 pub(super) fn sync(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    call.node.snapshot_asked(call.ctx, call.client).map_err(CommandError::fixed)?;
+    call.node.handle_client_sync(call.ctx, call.client).map_err(CommandError::fixed)?;
     Ok(CommandOutcome::Replies(Vec::new()))
 }
 

@@ -64,7 +64,7 @@ impl ScriptCache {
     /// Returns true if a busy script is blocking the event loop, which prevents the cron from
     /// running.
     #[inline]
-    pub(crate) fn are_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.busy.is_some()
     }
 }
@@ -91,7 +91,7 @@ impl Default for ScriptCache {
 }
 
 /// A script or function that is ready to run.
-pub(super) struct ScriptOrder {
+pub(super) struct ScriptRequest {
     text: Arc<[u8]>,
     /// The script's SHA1 digest, or the function name.
     digest: String,
@@ -103,23 +103,23 @@ pub(super) struct ScriptOrder {
 }
 
 /// Returns true if the command runs a script, whose writes are replicated individually.
-pub(super) fn is_run_by(spec: &Spec) -> bool {
+pub(super) fn is_script_command(spec: &Spec) -> bool {
     matches!(spec.name, "eval" | "evalsha" | "eval_ro" | "evalsha_ro" | "fcall" | "fcall_ro")
 }
 
 /// Implements `EVAL script numkeys [key …] [argument …]`.
 pub(super) fn eval(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let text = call.word(1);
-    carry_out(call, of_script(text), Some(text.into()))
+    let text = call.arg(1);
+    run_eval(call, of_script(text), Some(text.into()))
 }
 
 /// Implements `EVALSHA digest numkeys [key …] [argument …]`.
 pub(super) fn evalsha(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let digest = text(call.word(1)).to_ascii_lowercase();
-    carry_out(call, digest, None)
+    let digest = text(call.arg(1)).to_ascii_lowercase();
+    run_eval(call, digest, None)
 }
 
-fn carry_out(
+fn run_eval(
     call: &mut CommandCall<'_, '_>,
     digest: String,
     text: Option<Arc<[u8]>>,
@@ -128,7 +128,7 @@ fn carry_out(
     if digest.len() != DIGEST_LENGTH {
         return Err(unknown(call.release()));
     }
-    let keys = key_count(call, integer(call.word(2))?)?;
+    let keys = key_count(call, integer(call.arg(2))?)?;
     let known = call.node.clients.scripts.texts.get(&digest).cloned();
     let is_new = known.is_none();
     let text = known.or(text).ok_or_else(|| unknown(call.release()))?;
@@ -137,8 +137,8 @@ fn carry_out(
         compile(call, &text)?;
         call.node.clients.scripts.texts.insert(digest.clone(), Arc::clone(&text));
     }
-    flags.only_reads |= call.spec.name.ends_with("_ro");
-    run(call, &ScriptOrder { text, digest, is_function: false, flags, keys })
+    flags.no_writes |= call.spec.name.ends_with("_ro");
+    run(call, &ScriptRequest { text, digest, is_function: false, flags, keys })
 }
 
 fn unknown(release: Release) -> CommandError {
@@ -148,16 +148,16 @@ fn unknown(release: Release) -> CommandError {
 /// Checks that a script fits into the script cache, and that its syntax is valid.
 fn compile(call: &mut CommandCall<'_, '_>, text: &[u8]) -> Result<(), CommandError> {
     call.reserve(text.footprint())?;
-    let wrong = |mistake| {
-        CommandError::err(format_args!("Error compiling script (new function): {mistake}"))
+    let compile_error = |error| {
+        CommandError::err(format_args!("Error compiling script (new function): {error}"))
     };
-    check(shebang::without(text, call.release())).map_err(wrong)
+    check(shebang::strip(text, call.release())).map_err(compile_error)
 }
 
 pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
-        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("load", 3) => load(call),
         ("exists", 3..) => Ok(exists(call)),
@@ -167,7 +167,7 @@ pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("flush", _) => flush(call),
         ("kill", 2) => kill(call),
         ("show", 3) => {
-            let digest = text(call.word(2)).to_ascii_lowercase();
+            let digest = text(call.arg(2)).to_ascii_lowercase();
             let script = call.node.clients.scripts.texts.get(&digest);
             script.map(Reply::bulk).ok_or_else(|| unknown(call.release()))
         }
@@ -181,12 +181,12 @@ pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let text = call.word(2);
+    let text = call.arg(2);
     shebang::read(text, call.release())?;
     compile(call, text)?;
     let digest = of_script(text);
     call.node.clients.scripts.texts.insert(digest.clone(), text.into());
-    tell_replicas(call);
+    replicate_cache_change(call);
     Ok(Reply::bulk(digest))
 }
 
@@ -201,12 +201,12 @@ fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::err("SCRIPT FLUSH only support SYNC|ASYNC option"));
     }
     call.node.clients.scripts.texts.clear();
-    tell_replicas(call);
+    replicate_cache_change(call);
     Ok(Reply::ok())
 }
 
 /// Replicates SCRIPT LOAD and SCRIPT FLUSH in releases before Redis 7.0.
-fn tell_replicas(call: &mut CommandCall<'_, '_>) {
+fn replicate_cache_change(call: &mut CommandCall<'_, '_>) {
     if !SCRIPT_CACHE_IS_LOCAL.is_in(call.release()) && call.node.replication.master.is_none() {
         call.node.propagate(call.ctx, call.args.to_vec());
     }

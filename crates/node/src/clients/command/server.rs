@@ -1,7 +1,7 @@
 //! Server commands: INFO, CONFIG, COMMAND and the persistence commands (§11.15).
 
 use crate::clients::command::error::{CommandResult, text};
-use crate::clients::command::spec::Traits;
+use crate::clients::command::spec::CommandFlags;
 use crate::clients::command::{CommandCall, CommandError, Spec, catalog, lookup};
 use crate::clients::info;
 use crate::clients::stats::ServerCounters;
@@ -138,7 +138,7 @@ pub(super) fn command(call: &mut CommandCall<'_, '_>) -> CommandResult {
         [_] => Ok(catalog::all(call.release())),
         [_, _] if call.is(1, "help") => Ok(call.help()),
         [_, _] if call.is(1, "count") => Ok(catalog::count(call.release())),
-        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         [_, _, ..] if call.is(1, "list") => catalog::list(call),
         [_, _, ..] if call.is(1, "info") => Ok(catalog::info(call)),
         [_, _, ..] if call.is(1, "docs") => Ok(catalog::docs(call.release(), &call.args[2..])),
@@ -157,7 +157,7 @@ pub(super) fn command(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 pub(super) fn describe(spec: &Spec) -> Reply {
-    let flags = Traits::NAMES.iter().filter(|(flag, _)| spec.traits.any(*flag));
+    let flags = CommandFlags::NAMES.iter().filter(|(flag, _)| spec.flags.any(*flag));
     let flags = flags.map(|(_, name)| Reply::Status((*name).to_owned()));
     let keys = spec.keys;
     Reply::Array(vec![
@@ -206,12 +206,12 @@ pub(super) fn categories_of(release: Release) -> impl Iterator<Item = &'static s
 /// Returns true if a command is in an ACL category, either explicitly or through its flags.
 pub(super) fn is_in_category(spec: &Spec, category: &str) -> bool {
     let implied = match category {
-        "read" => spec.traits.any(Traits::READONLY),
-        "write" => spec.traits.any(Traits::WRITE),
-        "pubsub" => spec.traits.any(Traits::PUBSUB),
-        "admin" | "dangerous" => spec.traits.any(Traits::ADMIN),
-        "fast" => spec.traits.any(Traits::FAST),
-        "slow" => !spec.traits.any(Traits::FAST),
+        "read" => spec.flags.any(CommandFlags::READONLY),
+        "write" => spec.flags.any(CommandFlags::WRITE),
+        "pubsub" => spec.flags.any(CommandFlags::PUBSUB),
+        "admin" | "dangerous" => spec.flags.any(CommandFlags::ADMIN),
+        "fast" => spec.flags.any(CommandFlags::FAST),
+        "slow" => !spec.flags.any(CommandFlags::FAST),
         _ => false,
     };
     implied || spec.categories.contains(&category)
@@ -228,7 +228,7 @@ pub(super) fn keys_of(command: &[Vec<u8>]) -> CommandResult {
     if !spec.may_have_keys() {
         return Err(CommandError::fixed("ERR The command has no key arguments"));
     }
-    if !spec.takes(command.len()) {
+    if !spec.accepts_argc(command.len()) {
         return Err(CommandError::fixed("ERR Invalid number of arguments specified for command"));
     }
     let positions = spec.key_positions(command);
@@ -256,7 +256,7 @@ pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.server.storage.is_saving() {
         return Err(CommandError::fixed("ERR Background save already in progress"));
     }
-    let said = match call.node.save_in_background(call.ctx, schedule) {
+    let status = match call.node.save_in_background(call.ctx, schedule) {
         Started::Now => "Background saving started",
         Started::Later => "Background saving scheduled",
         Started::Not => {
@@ -266,11 +266,11 @@ pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
             ));
         }
     };
-    Ok(Reply::Status(said.to_owned()))
+    Ok(Reply::Status(status.to_owned()))
 }
 
 pub(super) fn bgrewriteaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let said = match call.node.rewrite_append_only_file(call.ctx) {
+    let status = match call.node.rewrite_append_only_file(call.ctx) {
         Started::Now => "Background append only file rewriting started",
         Started::Later => "Background append only file rewriting scheduled",
         Started::Not => {
@@ -279,7 +279,7 @@ pub(super) fn bgrewriteaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
             ));
         }
     };
-    Ok(Reply::Status(said.to_owned()))
+    Ok(Reply::Status(status.to_owned()))
 }
 
 pub(super) fn lastsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn config_set_knows_a_smallest_backlog_1_2() {
+    fn config_set_enforces_minimum_backlog_1_2() {
         let mut lab = Lab::alone(1);
         lab.ask(0, "CONFIG SET repl-backlog-size 100");
         assert_eq!(get(&mut lab, 0, "repl-backlog-size")[1], "16384");
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn config_get_shows_whom_a_replica_follows_by_either_name_a5() {
+    fn config_get_shows_master_under_both_names_a5() {
         let mut lab = Lab::formed(1, 1, 2_000);
         lab.run(2_000);
         for name in ["replicaof", "slaveof"] {

@@ -14,7 +14,7 @@ use sim_store::resp3::Reply;
 use sim_store::slot::Slot;
 
 /// Returns true if the command's key arguments are shard channels.
-pub(crate) fn is_about_them(spec: &Spec) -> bool {
+pub(crate) fn is_shard_channel_command(spec: &Spec) -> bool {
     matches!(spec.name, "spublish" | "ssubscribe" | "sunsubscribe")
 }
 
@@ -54,13 +54,13 @@ pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
 /// Implements SPUBLISH. The message goes to the other nodes in the shard, or to replicas in
 /// standalone mode, but the reply only counts local subscribers.
 pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let (channel, message) = (call.word(1), call.word(2));
+    let (channel, message) = (call.arg(1), call.arg(2));
     let before = call.ctx.out.effects.len();
     let receivers = call.node.deliver_in_shard(call.ctx, channel, message);
     if call.node.in_cluster_mode() {
         call.node.with_bus(call.ctx, |bus, ctx| bus.publish_in_shard(ctx, channel, message));
     } else {
-        call.node.tell_replicas(call.ctx, call.args.to_vec());
+        call.node.propagate_to_replicas(call.ctx, call.args.to_vec());
     }
     Ok(published(call, receivers, before))
 }
@@ -91,8 +91,8 @@ impl Node {
         for channel in lost {
             let listeners = self.clients.subscriptions.shard_channels.get(&channel).cloned();
             for link in listeners.into_iter().flatten() {
-                let told = self.leave_channel(link, &channel);
-                self.clients.push(ctx, link, told);
+                let confirmation = self.leave_channel(link, &channel);
+                self.clients.push(ctx, link, confirmation);
             }
         }
     }
@@ -109,19 +109,19 @@ mod tests {
     #[test]
     fn a_message_stays_in_the_shard_of_its_channel() {
         let mut lab = Lab::formed(2, 2, 3_000);
-        lab.follow_version(Version::named("redis-7.0").unwrap());
+        lab.set_version(Version::named("redis-7.0").unwrap());
         lab.run(4_000);
         for node in 0..4 {
             lab.input(node, Input::Command(CLIENT, args(["SSUBSCRIBE", "b"]).into()));
         }
         let publisher = LinkId(1_000_005);
-        lab.forget_records();
+        lab.clear_records();
         let receivers = lab.ask_as(0, publisher, args(["SPUBLISH", "b", "hi"]));
         assert_eq!(receivers, Reply::Int(1));
-        let heard = Some(Reply::Array(["smessage", "b", "hi"].map(Reply::bulk).to_vec()));
-        let hears = |node| lab.replies.contains(&(node, CLIENT, heard.clone()));
-        assert_eq!([0, 1, 2, 3].map(hears), [true, false, true, false]);
-        let told = |node| lab.count(0, node, MessageType::Module);
-        assert_eq!([1, 2, 3].map(told), [0, 1, 0]);
+        let message = Some(Reply::Array(["smessage", "b", "hi"].map(Reply::bulk).to_vec()));
+        let received = |node| lab.replies.contains(&(node, CLIENT, message.clone()));
+        assert_eq!([0, 1, 2, 3].map(received), [true, false, true, false]);
+        let sent_to = |node| lab.count(0, node, MessageType::Module);
+        assert_eq!([1, 2, 3].map(sent_to), [0, 1, 0]);
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
 use crate::effect::{Effect, Exit};
-use crate::persistence::storage::WhatToSave;
+use crate::persistence::storage::ShutdownSave;
 use sim_store::rules::Since;
 
 /// Since Redis 7.0, SHUTDOWN takes several options, including NOW, FORCE and ABORT.
@@ -11,7 +11,7 @@ const HAS_SAFE_AND_FAILOVER: Since = Since::valkey(9, 0);
 
 /// The options of SHUTDOWN.
 #[derive(Default)]
-struct ShutdownWords {
+struct ShutdownOptions {
     save: bool,
     nosave: bool,
     abort: bool,
@@ -25,20 +25,20 @@ struct ShutdownWords {
 
 /// Implements SHUTDOWN. Redis 7.0 added NOW, FORCE and ABORT; Valkey 9.0 added SAFE and FAILOVER.
 pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let words = read(call).ok_or(CommandError::SYNTAX)?;
-    if words.abort {
+    let options = read(call).ok_or(CommandError::SYNTAX)?;
+    if options.abort {
         return Err(CommandError::fixed("ERR No shutdown in progress."));
     }
     let bus = &call.node.bus;
-    if words.safe && bus.is_master() && bus.owns_slots(bus.myself) {
+    if options.safe && bus.is_master() && bus.owns_slots(bus.myself) {
         return Err(CommandError::fixed("ERR Errors trying to SHUTDOWN. Check logs."));
     }
-    let what = match words {
-        ShutdownWords { nosave: true, .. } => WhatToSave::Nothing,
-        ShutdownWords { save: true, .. } => WhatToSave::Everything,
-        _ => WhatToSave::Configured,
+    let what = match options {
+        ShutdownOptions { nosave: true, .. } => ShutdownSave::Nothing,
+        ShutdownOptions { save: true, .. } => ShutdownSave::Everything,
+        _ => ShutdownSave::Configured,
     };
-    if words.failover && call.node.in_cluster_mode() {
+    if options.failover && call.node.in_cluster_mode() {
         call.node.hand_over_and_exit(call.ctx, what);
     } else {
         call.node.prepare_for_shutdown(call.ctx, what);
@@ -48,27 +48,27 @@ pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
 }
 
 /// Parses the options. Returns `None` if one is unknown or they conflict.
-fn read(call: &CommandCall<'_, '_>) -> Option<ShutdownWords> {
+fn read(call: &CommandCall<'_, '_>) -> Option<ShutdownOptions> {
     let has = |since: Since| since.is_in(call.release());
-    let mut words = ShutdownWords::default();
+    let mut options = ShutdownOptions::default();
     for at in 1..call.args.len() {
         let word = match () {
-            () if call.is(at, "nosave") => &mut words.nosave,
-            () if call.is(at, "save") => &mut words.save,
-            () if call.is(at, "abort") && has(WAITS_FOR_REPLICAS) => &mut words.abort,
+            () if call.is(at, "nosave") => &mut options.nosave,
+            () if call.is(at, "save") => &mut options.save,
+            () if call.is(at, "abort") && has(WAITS_FOR_REPLICAS) => &mut options.abort,
             () if (call.is(at, "now") || call.is(at, "force")) && has(WAITS_FOR_REPLICAS) => {
-                &mut words.others
+                &mut options.others
             }
-            () if call.is(at, "safe") && has(HAS_SAFE_AND_FAILOVER) => &mut words.safe,
-            () if call.is(at, "failover") && has(HAS_SAFE_AND_FAILOVER) => &mut words.failover,
+            () if call.is(at, "safe") && has(HAS_SAFE_AND_FAILOVER) => &mut options.safe,
+            () if call.is(at, "failover") && has(HAS_SAFE_AND_FAILOVER) => &mut options.failover,
             () => return None,
         };
         *word = true;
     }
-    let aborts_more = words.abort && call.args.len() > 2;
+    let aborts_more = options.abort && call.args.len() > 2;
     let is_old_and_long = call.args.len() > 2 && !has(WAITS_FOR_REPLICAS);
-    let is_wrong = aborts_more || is_old_and_long || (words.save && words.nosave);
-    (!is_wrong).then_some(words)
+    let is_wrong = aborts_more || is_old_and_long || (options.save && options.nosave);
+    (!is_wrong).then_some(options)
 }
 
 #[cfg(test)]
@@ -77,7 +77,7 @@ mod tests {
     use sim_store::rules::Version;
 
     #[test]
-    fn each_release_understands_its_own_words() {
+    fn options_depend_on_the_release() {
         const SYNTAX: &str = "ERR syntax error";
         for (version, words, expected) in [
             ("6.2.3", "NOSAVE SAVE", SYNTAX),
@@ -89,7 +89,7 @@ mod tests {
             ("valkey-9.1", "SAFE", "ERR Errors trying to SHUTDOWN. Check logs."),
         ] {
             let mut lab = Lab::formed(1, 0, 3_000);
-            lab.follow_version(Version::named(version).unwrap());
+            lab.set_version(Version::named(version).unwrap());
             let reply = lab.ask(0, &format!("SHUTDOWN {words}"));
             assert_eq!(reply.error(), Some(expected), "{version} {words}");
         }

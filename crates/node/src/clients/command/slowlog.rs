@@ -4,15 +4,15 @@ use std::collections::VecDeque;
 
 use crate::Node;
 use crate::clients::command::error::{CommandResult, text};
-use crate::clients::command::{CommandCall, Spec, Traits, client_list};
+use crate::clients::command::{CommandCall, Spec, CommandFlags, client_list};
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::time::{Span, Wall};
 
 /// The maximum number of arguments stored per entry.
-const WORDS: usize = 32;
+const MAX_ARGS: usize = 32;
 /// The maximum number of bytes stored per argument.
-const BYTES: usize = 128;
+const MAX_ARG_BYTES: usize = 128;
 
 /// The slow log, with the newest entry first.
 #[derive(Debug, Clone, Default)]
@@ -56,7 +56,7 @@ pub(super) fn slept(effects: &[Effect]) -> Span {
 }
 
 /// Logs a command if it ran for at least `slowlog-log-slower-than`.
-pub(super) fn note(
+pub(super) fn record(
     node: &mut Node,
     client: LinkId,
     spec: &Spec,
@@ -65,7 +65,7 @@ pub(super) fn note(
     ctx: &Ctx<'_>,
 ) {
     let Ok(slow) = u64::try_from(node.config.slowlog_log_slower_than) else { return };
-    if took.as_micros() < slow || spec.traits.any(Traits::SKIP_SLOWLOG) {
+    if took.as_micros() < slow || spec.flags.any(CommandFlags::SKIP_SLOWLOG) {
         return;
     }
     let name = node.clients.get(client).and_then(|client| client.name.clone());
@@ -85,7 +85,7 @@ pub(super) fn note(
 
 /// Truncates the argument list and each argument to the slow log limits.
 fn shortened(words: &[Vec<u8>]) -> Vec<Vec<u8>> {
-    let kept = if words.len() > WORDS { WORDS - 1 } else { words.len() };
+    let kept = if words.len() > MAX_ARGS { MAX_ARGS - 1 } else { words.len() };
     let mut short: Vec<Vec<u8>> = words[..kept].iter().map(|word| shortened_word(word)).collect();
     if kept < words.len() {
         short.push(format!("... ({} more arguments)", words.len() - kept).into_bytes());
@@ -94,9 +94,9 @@ fn shortened(words: &[Vec<u8>]) -> Vec<Vec<u8>> {
 }
 
 fn shortened_word(word: &[u8]) -> Vec<u8> {
-    let mut short = word[..word.len().min(BYTES)].to_vec();
-    if word.len() > BYTES {
-        short.extend(format!("... ({} more bytes)", word.len() - BYTES).bytes());
+    let mut short = word[..word.len().min(MAX_ARG_BYTES)].to_vec();
+    if word.len() > MAX_ARG_BYTES {
+        short.extend(format!("... ({} more bytes)", word.len() - MAX_ARG_BYTES).bytes());
     }
     short
 }
@@ -128,7 +128,7 @@ fn get(log: &Slowlog, count: usize) -> Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lab::{CLIENT, Lab, OPENING};
+    use crate::lab::{CLIENT, Lab, START_TIME};
     use sim_store::resp::{Reply, args};
 
     fn entries(lab: &mut Lab, how: &str) -> Vec<Vec<Reply>> {
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_takes_long_is_noted() {
+    fn slow_command_is_logged() {
         let mut lab = Lab::alone(1);
         lab.ask(0, "CLIENT SETNAME me");
         lab.ask(0, "DEBUG SLEEP 0.009999");
@@ -149,7 +149,7 @@ mod tests {
         lab.ask(0, "PING");
         assert_eq!(lab.ask(0, "SLOWLOG LEN"), Reply::Int(1));
         let entry = entries(&mut lab, "").remove(0);
-        let time = Reply::Int(Wall(OPENING.0 + 1_500_000).secs());
+        let time = Reply::Int(Wall(START_TIME.0 + 1_500_000).secs());
         assert_eq!(entry[..3], [Reply::Int(0), time, Reply::Int(1_500_000)]);
         let words = ["DEBUG", "SLEEP", "1.5"].map(Reply::bulk).to_vec();
         assert_eq!(entry[3], Reply::Array(words));
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_one_comes_first_and_the_oldest_are_forgotten() {
+    fn entries_are_newest_first_and_capped() {
         let mut lab = Lab::alone(1);
         for _ in 0..12 {
             lab.ask(0, "DEBUG SLEEP 1");
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_noted_command_by_command_and_long_ones_are_shortened() {
+    fn transactions_are_logged_per_command_and_args_are_truncated() {
         let mut lab = Lab::alone(1);
         for words in ["MULTI", "DEBUG SLEEP 1", "PING", "DEBUG SLEEP 2", "EXEC"] {
             lab.ask(0, words);

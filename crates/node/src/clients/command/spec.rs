@@ -16,19 +16,19 @@ use sim_store::text::number;
 pub(super) const V6_2: Since = Since::redis(6, 2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Traits(pub(crate) u32);
+pub(crate) struct CommandFlags(pub(crate) u32);
 
-/// Defines each flag as a [`Traits`] constant and as a bit, which the table can combine in a constant expression.
+/// Defines each flag as a [`CommandFlags`] constant and as a bit, which the table can combine in a constant expression.
 macro_rules! flags {
     ($($(#[$doc:meta])* $flag:ident = $bit:literal $(as $name:literal)?,)+) => {
         pub(super) mod bits {
             $(pub(crate) const $flag: u32 = 1 << $bit;)+
         }
 
-        impl Traits {
-            $($(#[$doc])* pub(crate) const $flag: Traits = Traits(bits::$flag);)+
+        impl CommandFlags {
+            $($(#[$doc])* pub(crate) const $flag: CommandFlags = CommandFlags(bits::$flag);)+
             /// The flags reported by COMMAND, in the order Redis lists them.
-            pub(crate) const NAMES: &[(Traits, &str)] = &[$($((Traits::$flag, $name),)?)+];
+            pub(crate) const NAMES: &[(CommandFlags, &str)] = &[$($((CommandFlags::$flag, $name),)?)+];
         }
     };
 }
@@ -57,17 +57,17 @@ flags! {
     LISTS_SUBCOMMAND = 18,
 }
 
-impl Traits {
+impl CommandFlags {
     /// Returns true if any of `traits` is set.
-    pub(crate) const fn any(self, traits: Traits) -> bool {
+    pub(crate) const fn any(self, traits: CommandFlags) -> bool {
         self.0 & traits.0 != 0
     }
 }
 
-impl std::ops::BitOr for Traits {
-    type Output = Traits;
-    fn bitor(self, other: Traits) -> Traits {
-        Traits(self.0 | other.0)
+impl std::ops::BitOr for CommandFlags {
+    type Output = CommandFlags;
+    fn bitor(self, other: CommandFlags) -> CommandFlags {
+        CommandFlags(self.0 | other.0)
     }
 }
 
@@ -142,7 +142,7 @@ pub struct Spec {
     pub(crate) arity: i8,
     /// The releases that accept optional arguments beyond the fixed arity.
     options: Option<Since>,
-    pub(crate) traits: Traits,
+    pub(crate) flags: CommandFlags,
     pub keys: KeyPositions,
     key_search: KeySearch,
     /// The ACL categories that are not implied by the flags.
@@ -168,7 +168,7 @@ pub(super) const fn command(
         since,
         arity,
         options: None,
-        traits: Traits(traits),
+        flags: CommandFlags(traits),
         keys: KeyPositions { first: first as u8, last, step: step as u8 },
         key_search: KeySearch::Fixed,
         categories,
@@ -185,7 +185,7 @@ pub(super) const fn name_only(name: &'static str, since: Since) -> Spec {
 /// An iterator over the argument indices of a command's keys.
 #[derive(Debug, Clone)]
 pub(crate) struct Positions {
-    row: StepBy<Range<usize>>,
+    keys: StepBy<Range<usize>>,
     /// A destination key outside the regular range.
     target: Option<usize>,
 }
@@ -195,19 +195,19 @@ impl Iterator for Positions {
 
     #[inline]
     fn next(&mut self) -> Option<usize> {
-        self.row.next().or_else(|| self.target.take())
+        self.keys.next().or_else(|| self.target.take())
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        let count = self.row.len() + usize::from(self.target.is_some());
+        let count = self.keys.len() + usize::from(self.target.is_some());
         (count, Some(count))
     }
 }
 
 impl ExactSizeIterator for Positions {}
 
-fn every(step: u8, words: Range<usize>) -> Positions {
-    Positions { row: words.step_by(usize::from(step)), target: None }
+fn every(step: u8, range: Range<usize>) -> Positions {
+    Positions { keys: range.step_by(usize::from(step)), target: None }
 }
 
 const NONE: Range<usize> = 0..0;
@@ -230,15 +230,15 @@ impl Spec {
     }
 
     /// Returns true if the arity allows this many arguments, including the name.
-    pub(crate) fn takes(&self, words: usize) -> bool {
+    pub(crate) fn accepts_argc(&self, argc: usize) -> bool {
         let arity = usize::from(self.arity.unsigned_abs());
-        if self.arity < 0 { words >= arity } else { words == arity }
+        if self.arity < 0 { argc >= arity } else { argc == arity }
     }
 
     /// Returns true if `release` accepts the arguments beyond the arity as options.
-    pub(crate) fn takes_options(&self, release: Release, words: usize) -> bool {
+    pub(crate) fn takes_options(&self, release: Release, argc: usize) -> bool {
         self.options.is_some_and(|since| since.is_in(release))
-            && words > usize::from(self.arity.unsigned_abs())
+            && argc > usize::from(self.arity.unsigned_abs())
     }
 
     /// Returns the full name of the subcommand in `args`, if `release` has it.
@@ -258,7 +258,7 @@ impl Spec {
     }
 
     pub(crate) fn may_have_keys(&self) -> bool {
-        self.keys.first != 0 || self.traits.any(Traits::MOVABLEKEYS)
+        self.keys.first != 0 || self.flags.any(CommandFlags::MOVABLEKEYS)
     }
 
     /// Returns the indices of the keys in `args`.
@@ -281,7 +281,7 @@ impl Spec {
                 Positions { target: Some(1), ..every(1, counted_keys(args, 2)) }
             }
             KeySearch::Destination(first, keywords) => {
-                Positions { target: behind(args, first, keywords), ..row }
+                Positions { target: after_keyword(args, first, keywords), ..row }
             }
             _ => row,
         }
@@ -296,7 +296,7 @@ impl Spec {
             KeySearch::MemoryUsage if args.len() > 2 && args[1].eq_ignore_ascii_case(b"usage") => {
                 2..3
             }
-            KeySearch::Stralgo => behind(args, 2, &["keys"])
+            KeySearch::Stralgo => after_keyword(args, 2, &["keys"])
                 .filter(|at| at + 1 < args.len())
                 .map_or(NONE, |at| at..at + 2),
             _ => NONE,
@@ -312,7 +312,7 @@ fn counted_keys(args: &[Vec<u8>], at: usize) -> Range<usize> {
 }
 
 /// Returns the index of the argument after the last of these keywords.
-fn behind(args: &[Vec<u8>], first: usize, keywords: &[&str]) -> Option<usize> {
+fn after_keyword(args: &[Vec<u8>], first: usize, keywords: &[&str]) -> Option<usize> {
     let is_keyword =
         |at: &usize| keywords.iter().any(|word| args[*at].eq_ignore_ascii_case(word.as_bytes()));
     (first..args.len().saturating_sub(1)).rev().find(is_keyword).map(|at| at + 1)

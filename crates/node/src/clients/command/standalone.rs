@@ -14,12 +14,12 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.in_cluster_mode() {
         return Err(CommandError::fixed("ERR REPLICAOF not allowed in cluster mode."));
     }
-    let who = own_line(call);
-    let who = who.trim_end();
+    let client_info = own_line(call);
+    let client_info = client_info.trim_end();
     if call.is(1, "no") && call.is(2, "one") {
         if call.node.replication.master.is_some() {
             call.node.unfollow(call.ctx);
-            let line = format_args!("MASTER MODE enabled (user request from '{who}')");
+            let line = format_args!("MASTER MODE enabled (user request from '{client_info}')");
             call.node.log(call.ctx, Level::Notice, line);
         }
         return Ok(Reply::ok());
@@ -35,14 +35,14 @@ pub(super) fn replicaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
     call.node.follow(call.ctx, master);
     let (ip, port) = (master.ip_text(), master.port);
-    let line = format_args!("REPLICAOF {ip}:{port} enabled (user request from '{who}')");
+    let line = format_args!("REPLICAOF {ip}:{port} enabled (user request from '{client_info}')");
     call.node.log(call.ctx, Level::Notice, line);
     Ok(Reply::ok())
 }
 
 /// Parses the master's address. Hostnames are not supported.
 fn master(call: &CommandCall<'_, '_>) -> Result<Endpoint, CommandError> {
-    let (host, port) = (text(call.word(1)), integer(call.word(2))?);
+    let (host, port) = (text(call.arg(1)), integer(call.arg(2))?);
     match (host.parse(), u16::try_from(port)) {
         (Ok(ip), Ok(port)) => Ok(Endpoint { ip: Some(ip), port, cport: 0, pport: 0 }),
         _ => Err(CommandError::err(format_args!("invalid address '{host}:{port}': expected an IP address and a port"))),
@@ -64,10 +64,10 @@ pub(super) fn move_key(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.in_cluster_mode() {
         return Err(CommandError::fixed("ERR MOVE is not allowed in cluster mode"));
     }
-    if error::is_first_database(error::database(call.word(2))?)? {
+    if error::is_first_database(error::database(call.arg(2))?)? {
         return Err(CommandError::SAME_OBJECT);
     }
-    let key = call.word(1);
+    let key = call.arg(1);
     match call.db().exists(key) {
         true => Err(CommandError::OTHER_DATABASE),
         false => Ok(Reply::Int(0)),
@@ -80,7 +80,7 @@ pub(super) fn swapdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::fixed("ERR SWAPDB is not allowed in cluster mode"));
     }
     let number = |at, which| {
-        error::database(call.word(at))
+        error::database(call.arg(at))
             .map_err(|_| CommandError::err(format_args!("invalid {which} DB index")))
     };
     let (one, other) = (number(1, "first")?, number(2, "second")?);
@@ -102,14 +102,14 @@ mod tests {
 
     const ELSEWHERE: &str = "ERR databases other than 0 are not modelled here";
 
-    fn plain(count: usize) -> Lab {
+    fn standalone(count: usize) -> Lab {
         let config = Config { mode: Mode::Standalone, ..Config::default() };
         Lab::start(count, |_| Disk::default(), config)
     }
 
     #[test]
-    fn nothing_is_put_where_it_would_not_be_found_again() {
-        let mut lab = plain(1);
+    fn keys_cannot_leave_database_0() {
+        let mut lab = standalone(1);
         lab.ask(0, "SET a 1");
         for words in ["SELECT 1", "MOVE a 1", "SWAPDB 0 1", "SWAPDB 2 0", "COPY a b DB 15"] {
             assert_eq!(lab.ask(0, words), Reply::Error(ELSEWHERE.to_owned()), "{words}");
@@ -120,8 +120,8 @@ mod tests {
     }
 
     #[test]
-    fn there_are_no_slots_in_a_plain_server() {
-        let mut lab = plain(1);
+    fn standalone_mode_has_no_slots() {
+        let mut lab = standalone(1);
         assert_eq!(lab.ask(0, "MSET a 1 b 2"), Reply::ok(), "neither CROSSSLOT nor CLUSTERDOWN");
         assert_eq!(lab.ask(0, "EXISTS a b"), Reply::Int(2));
         let Reply::Bulk(info) = lab.ask(0, "INFO") else { panic!("expected a bulk string") };
@@ -132,8 +132,8 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_server_follows_whom_it_is_told_to_a5_a6() {
-        let mut lab = plain(2);
+    fn replicaof_starts_and_stops_replication_a5_a6() {
+        let mut lab = standalone(2);
         lab.ask(0, "SET a 1");
         assert_eq!(lab.ask(1, "REPLICAOF 10.0.0.1 7000"), Reply::ok());
         lab.run(3_000);
@@ -151,13 +151,13 @@ mod tests {
         assert_eq!(lab.ask(1, "SET b 3"), Reply::Error(refusal.to_owned()));
         assert_eq!(lab.ask(1, "REPLICAOF NO ONE"), Reply::ok());
         assert_eq!(lab.ask(1, "SET b 3"), Reply::ok());
-        let said = |line: &crate::lab::LabLogLine| line.text.starts_with("MASTER MODE enabled");
-        assert!(lab.lines.iter().any(said));
+        let is_promotion = |line: &crate::lab::LabLogLine| line.text.starts_with("MASTER MODE enabled");
+        assert!(lab.lines.iter().any(is_promotion));
     }
 
     #[test]
-    fn there_are_no_host_names() {
-        let mut lab = plain(1);
+    fn hostnames_and_failover_are_rejected() {
+        let mut lab = standalone(1);
         for (host, port) in [("localhost", "7000"), ("127.0.0.1", "70000")] {
             let refusal = format!("ERR invalid address '{host}:{port}': expected an IP address and a port");
             let words = format!("REPLICAOF {host} {port}");

@@ -19,7 +19,7 @@ use crate::clients::command::{
 use sim_store::commands::Direction::{Forward, Reverse};
 use sim_store::commands::geo::GeoForm;
 use sim_store::commands::list::ListEnd::{Head, Tail};
-use sim_store::commands::set::Combination::{Difference, Intersection, Union};
+use sim_store::commands::set::SetOperation::{Difference, Intersection, Union};
 use sim_store::commands::sorted_set::RangeKind::{Members, Ranks, Scores};
 use sim_store::commands::sorted_set::ScoreEnd::{Highest, Lowest};
 use sim_store::commands::{

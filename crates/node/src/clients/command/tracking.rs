@@ -35,12 +35,12 @@ fn read(call: &CommandCall<'_, '_>) -> Result<ClientTracking, CommandError> {
     let mut at = 3;
     while at < call.args.len() {
         let has_more = at + 1 < call.args.len();
-        match text(call.word(at)).to_ascii_lowercase().as_str() {
+        match text(call.arg(at)).to_ascii_lowercase().as_str() {
             "redirect" if has_more => {
                 let id = call.integer(at + 1)?;
-                let is_there =
+                let exists =
                     call.node.clients.iter().any(|(_, client)| client.registration.id as i64 == id);
-                if !is_there {
+                if !exists {
                     return Err(CommandError::err(
                         "The client ID you want redirect to does not exist",
                     ));
@@ -49,7 +49,7 @@ fn read(call: &CommandCall<'_, '_>) -> Result<ClientTracking, CommandError> {
                 at += 1;
             }
             "prefix" if has_more => {
-                prefixes.push(call.word(at + 1).to_vec());
+                prefixes.push(call.arg(at + 1).to_vec());
                 at += 1;
             }
             "bcast" => is_broadcast = true,
@@ -143,15 +143,15 @@ fn check(
 
 /// Implements `CLIENT CACHING YES|NO`, which applies to the next command only.
 pub(super) fn caching(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let says_yes = call.is(2, "yes");
-    let is_known = says_yes || call.is(2, "no");
+    let is_yes = call.is(2, "yes");
+    let is_known = is_yes || call.is(2, "no");
     let tracking = state(call.node, call.client, call.ctx).tracking.as_mut();
     let Some(tracking) = tracking.filter(|tracking| tracking.reads != TrackedReads::All) else {
         return Err(CommandError::err(
             "CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
         ));
     };
-    match (says_yes, tracking.reads) {
+    match (is_yes, tracking.reads) {
         _ if !is_known => Err(CommandError::SYNTAX),
         (true, TrackedReads::OptOut) => Err(CommandError::err(
             "CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.",

@@ -7,7 +7,7 @@ use crate::Node;
 use crate::clients::client::Transaction;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, Traits, call, lookup,
+    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, CommandFlags, call, lookup,
     propagate, state,
 };
 use crate::effect::{Ctx, LinkId};
@@ -18,7 +18,7 @@ use sim_store::resp3::Reply;
 /// The progress of an EXEC, kept so that it can resume after a MIGRATE.
 #[derive(Debug, Clone)]
 pub(crate) struct Execution {
-    rest: VecDeque<Arc<Args>>,
+    remaining: VecDeque<Arc<Args>>,
     replies: Vec<Reply>,
 }
 
@@ -29,22 +29,22 @@ pub(crate) fn runs_at_once(spec: &Spec) -> bool {
 
 /// Returns the command's flags. For EXEC, these include the flags of all queued commands.
 #[inline]
-pub(crate) fn traits(node: &Node, client: LinkId, spec: &Spec) -> Traits {
+pub(crate) fn traits(node: &Node, client: LinkId, spec: &Spec) -> CommandFlags {
     match spec.name {
-        "exec" => spec.traits | queued_traits(node, client),
-        _ => spec.traits,
+        "exec" => spec.flags | queued_traits(node, client),
+        _ => spec.flags,
     }
 }
 
-fn queued_traits(node: &Node, client: LinkId) -> Traits {
-    queued(node, client).fold(Traits(0), |traits, (queued, _)| traits | queued.traits)
+fn queued_traits(node: &Node, client: LinkId) -> CommandFlags {
+    queued(node, client).fold(CommandFlags(0), |traits, (queued, _)| traits | queued.flags)
 }
 
 /// Returns true if the command has the flag. For EXEC, every queued command must have it too.
-pub(super) fn all_have(node: &Node, client: LinkId, spec: &Spec, wanted: Traits) -> bool {
+pub(super) fn all_have(node: &Node, client: LinkId, spec: &Spec, wanted: CommandFlags) -> bool {
     let exec = spec.name == "exec";
-    spec.traits.any(wanted)
-        && (!exec || queued(node, client).all(|(queued, _)| queued.traits.any(wanted)))
+    spec.flags.any(wanted)
+        && (!exec || queued(node, client).all(|(queued, _)| queued.flags.any(wanted)))
 }
 
 fn queued(node: &Node, client: LinkId) -> impl Iterator<Item = (&'static Spec, &Arc<Args>)> {
@@ -166,7 +166,7 @@ pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if touched {
         return Ok(CommandOutcome::Reply(Reply::NilArray));
     }
-    let execution = Execution { rest: transaction.queue.into(), replies: Vec::new() };
+    let execution = Execution { remaining: transaction.queue.into(), replies: Vec::new() };
     Ok(run(call.node, call.client, execution, call.ctx))
 }
 
@@ -178,11 +178,11 @@ fn run(
     ctx: &mut Ctx<'_>,
 ) -> CommandOutcome {
     propagate::begin(node);
-    while let Some(args) = execution.rest.pop_front() {
+    while let Some(args) = execution.remaining.pop_front() {
         // The lookup already succeeded when the command was queued.
         let Some(spec) = lookup::find(&args[0]) else { continue };
         match call(node, client, spec, &args, None, true, ctx) {
-            CommandOutcome::Reply(reply) | CommandOutcome::Farewell(reply) => {
+            CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => {
                 execution.push(node, ctx, reply)
             }
             CommandOutcome::Replies(replies) => {
@@ -192,10 +192,10 @@ fn run(
             }
             // Blocking commands never block inside a transaction.
             CommandOutcome::Blocked(_) => {}
-            CommandOutcome::Awaits(mut awaited) => {
+            CommandOutcome::Migrating(mut awaited) => {
                 awaited.execution = Some(execution);
                 ctx.out.memory.transaction_replies = 0;
-                return CommandOutcome::Awaits(awaited);
+                return CommandOutcome::Migrating(awaited);
             }
         }
     }

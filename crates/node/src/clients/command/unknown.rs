@@ -60,7 +60,7 @@ pub(super) fn subcommand(args: &[Vec<u8>], release: Release) -> CommandError {
 }
 
 /// Returns the error for a variadic subcommand with invalid arguments.
-pub(super) fn wrong_words(args: &[Vec<u8>], release: Release) -> CommandError {
+pub(super) fn syntax_error(args: &[Vec<u8>], release: Release) -> CommandError {
     if !SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
         return CommandError::subcommand(args);
     }
@@ -93,43 +93,43 @@ mod tests {
     const VALKEY: Release = Release::Valkey(9, 1, 2);
 
     #[test]
-    fn an_unknown_command_is_refused_in_the_words_of_the_release() {
-        let said = |text, release| command(&words(text), release).as_str().to_owned();
+    fn unknown_command_error_depends_on_release() {
+        let error_for = |text, release| command(&words(text), release).as_str().to_owned();
         let begins = "ERR unknown command";
         assert_eq!(
-            said("frob a", OLD),
+            error_for("frob a", OLD),
             format!("{begins} `frob`, with args beginning with: `a`, ")
         );
         for release in [REDIS_7, REDIS_8, VALKEY] {
             assert_eq!(
-                said("frob a b", release),
+                error_for("frob a b", release),
                 format!("{begins} 'frob', with args beginning with: 'a' 'b' ")
             );
         }
-        assert_eq!(said("frob", REDIS_7), format!("{begins} 'frob', with args beginning with: "));
-        assert_eq!(said("frob", REDIS_8), format!("{begins} 'frob'"));
-        assert_eq!(said("WAITAOF 1 0 0", REDIS_8), "ERR 'waitaof' is not modelled here");
-        assert!(said("WAITAOF 1 0 0", OLD).starts_with("ERR unknown command `WAITAOF`"));
+        assert_eq!(error_for("frob", REDIS_7), format!("{begins} 'frob', with args beginning with: "));
+        assert_eq!(error_for("frob", REDIS_8), format!("{begins} 'frob'"));
+        assert_eq!(error_for("WAITAOF 1 0 0", REDIS_8), "ERR 'waitaof' is not modelled here");
+        assert!(error_for("WAITAOF 1 0 0", OLD).starts_with("ERR unknown command `WAITAOF`"));
     }
 
     #[test]
-    fn an_unknown_subcommand_is_refused_in_the_words_of_the_release_9_0_1() {
-        let said = |text, release| subcommand(&words(text), release).as_str().to_owned();
+    fn unknown_subcommand_error_depends_on_release_9_0_1() {
+        let error_for = |text, release| subcommand(&words(text), release).as_str().to_owned();
         assert_eq!(
-            said("cluster shards", OLD),
+            error_for("cluster shards", OLD),
             "ERR Unknown subcommand or wrong number of arguments for 'shards'. Try CLUSTER HELP."
         );
-        assert_eq!(said("acl dryrun", REDIS_8), "ERR 'acl dryrun' is not modelled here");
+        assert_eq!(error_for("acl dryrun", REDIS_8), "ERR 'acl dryrun' is not modelled here");
         assert_eq!(
-            said("cluster shards 1", REDIS_7),
+            error_for("cluster shards 1", REDIS_7),
             "ERR wrong number of arguments for 'cluster|shards' command"
         );
         assert_eq!(
-            said("cluster frob", VALKEY),
+            error_for("cluster frob", VALKEY),
             "ERR unknown subcommand 'frob'. Try CLUSTER HELP."
         );
         assert_eq!(
-            said("Cluster AddSlots", REDIS_8),
+            error_for("Cluster AddSlots", REDIS_8),
             "ERR wrong number of arguments for 'cluster|addslots' command"
         );
     }

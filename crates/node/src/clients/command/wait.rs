@@ -3,19 +3,19 @@
 use crate::Node;
 use crate::clients::client::{Acknowledgements, Block, Pause};
 use crate::clients::command::outcome::{CommandOutcome, conclude};
-use crate::clients::command::{CommandCall, CommandError, ControlResult, Traits, process, state};
+use crate::clients::command::{CommandCall, CommandError, ControlResult, CommandFlags, process, state};
 use crate::effect::{Ctx, LinkId};
-use sim_store::commands::blocking::{Popping, Reading, ScorePopping, deadline_in_millis};
+use sim_store::commands::blocking::{ListPop, StreamReadRequest, SortedSetPop, deadline_in_millis};
 use sim_store::resp3::Reply;
 use sim_store::time::Millis;
 
 impl Node {
     /// Returns true if a client pause postpones a command received on `link`. Only this node's
     /// replicas are exempt (§8.5.3).
-    pub(crate) fn holds_back(&self, link: LinkId, traits: Traits) -> bool {
-        let is_held_back = match self.clients.held_back() {
+    pub(crate) fn is_paused_for(&self, link: LinkId, traits: CommandFlags) -> bool {
+        let is_held_back = match self.clients.effective_pause() {
             None => false,
-            Some(Pause::Writes) => traits.any(Traits::WRITE | Traits::MAY_REPLICATE),
+            Some(Pause::Writes) => traits.any(CommandFlags::WRITE | CommandFlags::MAY_REPLICATE),
             Some(Pause::All) => true,
         };
         is_held_back && self.replication.replica(link).is_none()
@@ -23,8 +23,8 @@ impl Node {
 }
 
 /// Unblocks clients whose condition is met or whose timeout has expired, in the order they blocked.
-pub(crate) fn release(node: &mut Node, ctx: &mut Ctx<'_>) {
-    if node.clients.awaited.is_some() {
+pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
+    if node.clients.pending_migrate.is_some() {
         return;
     }
     let now = ctx.now.millis();
@@ -37,7 +37,7 @@ pub(crate) fn release(node: &mut Node, ctx: &mut Ctx<'_>) {
         let over = match &client.block {
             // Already unblocked, for example by CLIENT UNBLOCK.
             None => true,
-            Some(Block::Paused(_)) => node.clients.held_back().is_none(),
+            Some(Block::Paused(_)) => node.clients.effective_pause().is_none(),
             // Only SCRIPT KILL can unblock this client.
             Some(Block::Script) => false,
             &Some(
@@ -48,9 +48,9 @@ pub(crate) fn release(node: &mut Node, ctx: &mut Ctx<'_>) {
                 acknowledged >= replicas || until.is_some_and(|until| until < now)
             }
             Some(
-                Block::List(Popping { until, .. })
-                | Block::SortedSet(ScorePopping { until, .. })
-                | Block::Stream(Reading { until, .. }),
+                Block::List(ListPop { until, .. })
+                | Block::SortedSet(SortedSetPop { until, .. })
+                | Block::Stream(StreamReadRequest { until, .. }),
             ) => until.is_some_and(|until| until < now),
         };
         if !over {
@@ -70,7 +70,7 @@ pub(crate) fn release(node: &mut Node, ctx: &mut Ctx<'_>) {
             }
             Some(Block::Script) | None => {}
         }
-        catch_up(node, link, ctx);
+        process_pending(node, link, ctx);
     }
 }
 
@@ -81,8 +81,8 @@ pub(super) fn end_wait(node: &mut Node, link: LinkId, reply: Reply, ctx: &mut Ct
 }
 
 /// Executes the commands that a client sent while it was blocked, until it blocks again.
-pub(crate) fn catch_up(node: &mut Node, link: LinkId, ctx: &mut Ctx<'_>) {
-    while node.clients.awaited.is_none()
+pub(crate) fn process_pending(node: &mut Node, link: LinkId, ctx: &mut Ctx<'_>) {
+    while node.clients.pending_migrate.is_none()
         && let Some(client) = node.clients.get_mut(link)
         && client.block.is_none()
         && let Some(args) = client.pending.pop_front()
@@ -100,7 +100,7 @@ pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
              replicas are just local and are not propagated.",
         ));
     }
-    let (replicas, until) = (call.integer(1)?, deadline_in_millis(call.word(2), call.now())?);
+    let (replicas, until) = (call.integer(1)?, deadline_in_millis(call.arg(2), call.now())?);
     let offset = call.node.clients.get(call.client).map_or(0, |client| client.written);
     let acknowledged = call.node.acknowledged_by(offset);
     if acknowledged >= replicas || call.in_exec {
@@ -112,14 +112,14 @@ pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements `CLIENT PAUSE timeout [WRITE|ALL]`.
 pub(crate) fn pause(call: &mut CommandCall<'_, '_>) -> Result<Reply, CommandError> {
-    let what = match call.args.get(3) {
+    let kind = match call.args.get(3) {
         None => Pause::All,
         Some(mode) if mode.eq_ignore_ascii_case(b"all") => Pause::All,
         Some(mode) if mode.eq_ignore_ascii_case(b"write") => Pause::Writes,
         Some(_) => return Err(CommandError::fixed("ERR CLIENT PAUSE mode must be WRITE or ALL")),
     };
-    let until = deadline_in_millis(call.word(2), call.now())?.unwrap_or(Millis::NEVER);
-    call.node.clients.pause(until, what);
+    let until = deadline_in_millis(call.arg(2), call.now())?.unwrap_or(Millis::NEVER);
+    call.node.clients.pause(until, kind);
     Ok(Reply::ok())
 }
 
@@ -131,12 +131,12 @@ mod tests {
     use sim_store::rules::Version;
 
     /// Returns the replies recorded for `client`.
-    fn told(lab: &Lab, client: LinkId) -> Vec<Reply> {
+    fn replies_to(lab: &Lab, client: LinkId) -> Vec<Reply> {
         let own = lab.replies.iter().filter(|(_, to, _)| *to == client);
         own.filter_map(|(.., reply)| reply.clone()).collect()
     }
 
-    fn say(lab: &mut Lab, node: usize, client: LinkId, words: &str) {
+    fn send(lab: &mut Lab, node: usize, client: LinkId, words: &str) {
         lab.input(node, Input::Command(client, args(words.split(' ')).into()));
     }
 
@@ -147,78 +147,78 @@ mod tests {
     }
 
     #[test]
-    fn asking_outlasts_a_pause_before_its_command_11_11() {
+    fn asking_survives_a_pause_11_11() {
         let mut lab = formed();
         lab.ask(1, &format!("CLUSTER SETSLOT 3300 IMPORTING {}", id(0)));
         lab.ask(1, "CLIENT PAUSE 1000 WRITE");
         lab.replies.clear();
-        say(&mut lab, 1, CLIENT, "ASKING");
-        say(&mut lab, 1, CLIENT, "SET {b} v");
-        assert_eq!(told(&lab, CLIENT), [Reply::ok()], "SET is paused");
+        send(&mut lab, 1, CLIENT, "ASKING");
+        send(&mut lab, 1, CLIENT, "SET {b} v");
+        assert_eq!(replies_to(&lab, CLIENT), [Reply::ok()], "SET is paused");
         lab.run(1_500);
-        assert_eq!(told(&lab, CLIENT), [Reply::ok(), Reply::ok()]);
-        say(&mut lab, 1, CLIENT, "SET {b} v");
+        assert_eq!(replies_to(&lab, CLIENT), [Reply::ok(), Reply::ok()]);
+        send(&mut lab, 1, CLIENT, "SET {b} v");
         let moved = Reply::Error("MOVED 3300 10.0.0.1:7000".to_owned());
-        assert_eq!(told(&lab, CLIENT)[2], moved, "ASKING applies to one command only");
+        assert_eq!(replies_to(&lab, CLIENT)[2], moved, "ASKING applies to one command only");
     }
 
     #[test]
-    fn a_pause_of_writes_holds_back_setslot_if_that_goes_to_the_replicas_8_5_3() {
+    fn write_pause_blocks_replicated_setslot_8_5_3() {
         for (name, waits) in [("redis-8.10", false), ("valkey-8.1", true), ("valkey-9.1", true)] {
             let mut lab = formed();
-            lab.follow_version(Version::named(name).unwrap());
+            lab.set_version(Version::named(name).unwrap());
             lab.ask(1, "CLIENT PAUSE 1000 WRITE");
             lab.replies.clear();
-            say(&mut lab, 1, CLIENT, "CLUSTER SETSLOT 3300 STABLE");
-            assert_eq!(told(&lab, CLIENT).is_empty(), waits, "{name}");
+            send(&mut lab, 1, CLIENT, "CLUSTER SETSLOT 3300 STABLE");
+            assert_eq!(replies_to(&lab, CLIENT).is_empty(), waits, "{name}");
             lab.run(1_500);
-            assert_eq!(told(&lab, CLIENT), [Reply::ok()]);
+            assert_eq!(replies_to(&lab, CLIENT), [Reply::ok()]);
         }
     }
 
     #[test]
-    fn a_skipped_reply_is_that_of_the_next_command_also_after_a_wait_8_5_3() {
+    fn reply_skip_applies_to_a_blocked_command_8_5_3() {
         let mut lab = formed();
         lab.ask(0, "CLIENT PAUSE 1000 WRITE");
         lab.replies.clear();
-        say(&mut lab, 0, CLIENT, "CLIENT REPLY SKIP");
-        say(&mut lab, 0, CLIENT, "SET {b} v");
+        send(&mut lab, 0, CLIENT, "CLIENT REPLY SKIP");
+        send(&mut lab, 0, CLIENT, "SET {b} v");
         lab.run(1_500);
-        say(&mut lab, 0, CLIENT, "CLIENT REPLY SKIP");
-        say(&mut lab, 0, CLIENT, "WAIT 2 100");
+        send(&mut lab, 0, CLIENT, "CLIENT REPLY SKIP");
+        send(&mut lab, 0, CLIENT, "WAIT 2 100");
         lab.run(500);
-        assert_eq!(told(&lab, CLIENT), []);
-        say(&mut lab, 0, CLIENT, "GET {b}");
-        assert_eq!(told(&lab, CLIENT), [Reply::bulk("v")]);
+        assert_eq!(replies_to(&lab, CLIENT), []);
+        send(&mut lab, 0, CLIENT, "GET {b}");
+        assert_eq!(replies_to(&lab, CLIENT), [Reply::bulk("v")]);
     }
 
     #[test]
-    fn what_was_sent_behind_a_wait_is_carried_out_after_client_unblock() {
+    fn pipelined_commands_run_after_client_unblock() {
         let other = LinkId(1_000_005);
         let mut lab = formed();
         let Reply::Int(number) = lab.ask(0, "CLIENT ID") else { panic!("expected an integer") };
         lab.replies.clear();
-        say(&mut lab, 0, CLIENT, "WAIT 2 0");
-        say(&mut lab, 0, CLIENT, "PING");
-        say(&mut lab, 0, other, &format!("CLIENT UNBLOCK {number}"));
+        send(&mut lab, 0, CLIENT, "WAIT 2 0");
+        send(&mut lab, 0, CLIENT, "PING");
+        send(&mut lab, 0, other, &format!("CLIENT UNBLOCK {number}"));
         lab.run(200);
-        assert_eq!(told(&lab, other), [Reply::Int(1)]);
-        assert_eq!(told(&lab, CLIENT), [Reply::Int(0), Reply::Status("PONG".to_owned())]);
+        assert_eq!(replies_to(&lab, other), [Reply::Int(1)]);
+        assert_eq!(replies_to(&lab, CLIENT), [Reply::Int(0), Reply::Status("PONG".to_owned())]);
     }
 
     #[test]
-    fn the_cluster_is_looked_after_before_commands_that_were_held_back_0_2() {
+    fn cluster_state_updates_before_paused_commands_run_0_2() {
         let mut lab = formed();
         lab.ask(0, "CLIENT PAUSE 100000 WRITE");
         let other = LinkId(1_000_005);
         lab.replies.clear();
-        say(&mut lab, 0, other, "SET {b} v");
+        send(&mut lab, 0, other, "SET {b} v");
         for words in ["MULTI", "CLIENT UNPAUSE", "CLUSTER DELSLOTS 1", "EXEC"] {
-            say(&mut lab, 0, CLIENT, words);
+            send(&mut lab, 0, CLIENT, words);
         }
         // Within one event loop iteration, the slot is deleted, the cluster state is updated, and
         // only then does the paused SET run.
         let down = Reply::Error("CLUSTERDOWN The cluster is down".to_owned());
-        assert_eq!(told(&lab, other), [down]);
+        assert_eq!(replies_to(&lab, other), [down]);
     }
 }

@@ -170,9 +170,9 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
 pub(super) fn add(node: &Node, section: &str) -> String {
     let release = node.config.version.release();
     let mut text = String::new();
-    let mut write = |place: &str| {
+    let mut write = |anchor: &str| {
         for (_, _, names) in
-            FIELDS.iter().filter(|(since, at, _)| *at == place && since.is_in(release))
+            FIELDS.iter().filter(|(since, at, _)| *at == anchor && since.is_in(release))
         {
             for name in *names {
                 let _ = write!(text, "{name}:{}\r\n", value(node, name));
@@ -217,7 +217,7 @@ fn value(node: &Node, name: &str) -> String {
         "used_memory_vm_total_human" => return memory::human(2 * memory::INTERPRETER as u64),
         "paused_reason" | "paused_actions" => return "none".to_owned(),
         "clients_hz" => node.config.hz as usize,
-        "pubsub_clients" => count(Client::listens),
+        "pubsub_clients" => count(Client::is_subscribed),
         "watching_clients" => count(|client| !client.watched.is_empty()),
         "total_watched_keys" => clients.watched_keys().len(),
         "pubsubshard_channels" => clients.subscriptions.shard_channels.len(),
@@ -237,14 +237,14 @@ mod tests {
     /// Returns the field names of an INFO section, in order.
     fn names(version: &str, section: &str) -> Vec<String> {
         let mut lab = Lab::alone(1);
-        lab.follow_version(Version::named(version).unwrap());
+        lab.set_version(Version::named(version).unwrap());
         let reply = lab.ask(0, &format!("INFO {section}"));
         let lines = reply.text().unwrap().lines().skip(1);
         lines.filter_map(|line| line.split_once(':')).map(|(name, _)| name.to_owned()).collect()
     }
 
     #[test]
-    fn clients_find_out_which_server_it_is() {
+    fn server_section_identifies_the_product() {
         assert_eq!(
             names("valkey-9.1", "server")[..3],
             ["redis_version", "server_name", "valkey_version"]
@@ -257,17 +257,17 @@ mod tests {
     /// Compares against `tests/data/info`, which lists the sections and fields of freshly started
     /// real servers.
     #[test]
-    fn later_sections_and_fields_stand_where_they_stand_on_a_real_server() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/info");
+    fn field_order_matches_real_servers() {
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/info");
         for version in ["redis-7.0", "redis-8.2", "redis-8.10", "valkey-8.1", "valkey-9.1"] {
             let mut lab = Lab::alone(1);
-            lab.follow_version(Version::named(version).unwrap());
+            lab.set_version(Version::named(version).unwrap());
             let reply = lab.ask(0, "INFO everything");
             let names = reply.text().unwrap().lines().filter(|line| !line.is_empty());
             let names = names.filter_map(|line| line.split(':').next());
             let changes = ["cmdstat_", "errorstat_", "latency_percentiles_"];
             let names = names.filter(|name| !changes.iter().any(|change| name.starts_with(change)));
-            let real = fs::read_to_string(folder.join(format!("{version}.txt"))).unwrap();
+            let real = fs::read_to_string(dir.join(format!("{version}.txt"))).unwrap();
             assert_eq!(names.collect::<Vec<_>>(), real.lines().collect::<Vec<_>>(), "{version}");
         }
         assert_eq!(names("6.2.3", "persistence")[..2], ["loading", "current_cow_size"]);

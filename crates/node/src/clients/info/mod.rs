@@ -63,7 +63,7 @@ pub(crate) fn text_of(node: &Node, ctx: &Ctx<'_>, sections: &[&str]) -> String {
     let release = node.config.version.release();
     written(|out| {
         for Section(since, title, write_section, shown) in SECTIONS {
-            let wanted = all || (default && shown) || is(asked_for(title));
+            let wanted = all || (default && shown) || is(section_argument(title));
             if !wanted || !since.is_in(release) {
                 continue;
             }
@@ -82,7 +82,7 @@ pub(crate) fn text_of(node: &Node, ctx: &Ctx<'_>, sections: &[&str]) -> String {
 }
 
 /// Returns the INFO argument that selects the section with this title.
-fn asked_for(title: &'static str) -> &'static str {
+fn section_argument(title: &'static str) -> &'static str {
     match title {
         "Cluster Info" => "cluster_info",
         "Scripting Engines" => "scriptingengines",
@@ -112,11 +112,11 @@ fn nothing(_: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
 fn server(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
     let uptime = ctx.now.secs() - node.process.started.0 / 1_000;
     lines!(out,
-        "redis_version": node.config.version.told_to_clients(),
+        "redis_version": node.config.version.redis_compat_version(),
         "redis_git_sha1": "00000000",
         "redis_git_dirty": 0,
         "redis_build_id": "0",
-        "redis_mode": node.config.mode.word(),
+        "redis_mode": node.config.mode.as_str(),
         "os": "Linux 5.4.0 x86_64",
         "arch_bits": 64,
         "multiplexing_api": "epoll",
@@ -298,14 +298,14 @@ mod tests {
         values.next().unwrap_or_default().to_owned()
     }
 
-    fn calls(carried_out: u32, rejected: u32, failed: u32) -> String {
+    fn calls(executed: u32, rejected: u32, failed: u32) -> String {
         format!(
-            "calls={carried_out},usec=0,usec_per_call=0.00,rejected_calls={rejected},failed_calls={failed}"
+            "calls={executed},usec=0,usec_per_call=0.00,rejected_calls={rejected},failed_calls={failed}"
         )
     }
 
     #[test]
-    fn commandstats_tell_refused_from_failed_commands() {
+    fn commandstats_separate_rejected_from_failed() {
         let mut lab = Lab::formed(3, 0, 2_000);
         lab.run(3_000);
         for words in ["SET {b} v", "GET {b}", "GET {a}", "GET", "LPUSH {b} v", "MULTI", "INCR {b}"]
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn what_replicas_and_masters_say_counts_as_commands_0_3_2() {
+    fn replication_commands_are_counted_0_3_2() {
         let mut lab = Lab::formed(3, 0, 2_000);
         lab.run(3_000);
         lab.act(1, |node, ctx| node.follow(ctx, endpoint(0)));
@@ -341,15 +341,15 @@ mod tests {
             lab.ask(node, "CONFIG RESETSTAT");
         }
         lab.run(20_000);
-        let told = (info(&mut lab, 0, "cmdstat_replconf"), info(&mut lab, 1, "cmdstat_ping"));
-        assert_eq!(told, (calls(20, 0, 0), calls(2, 0, 0)));
+        let stats = (info(&mut lab, 0, "cmdstat_replconf"), info(&mut lab, 1, "cmdstat_ping"));
+        assert_eq!(stats, (calls(20, 0, 0), calls(2, 0, 0)));
         lab.ask(0, "SET {b} v");
         let now = lab.now.millis();
         assert_eq!(lab.node(1).process.cached_time, now, "set by the master's command");
     }
 
     #[test]
-    fn looking_where_a_migrating_slot_is_counts_hits_and_misses_11_3() {
+    fn redirect_lookups_count_as_hits_and_misses_11_3() {
         let mut lab = Lab::formed(3, 0, 2_000);
         lab.run(3_000);
         lab.ask(0, "SET {b} v");

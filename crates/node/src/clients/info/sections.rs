@@ -51,8 +51,8 @@ pub(super) fn modules(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result
 /// Writes the Latencystats section. Commands take no virtual time, so every percentile is the
 /// minimum of one nanosecond.
 pub(super) fn latency(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
-    let carried_out = node.server.stats.of_commands().filter(|(_, stats)| stats.calls > 0);
-    carried_out.map(|(name, _)| name).into_iter().try_for_each(|name| {
+    let called = node.server.stats.of_commands().filter(|(_, stats)| stats.calls > 0);
+    called.map(|(name, _)| name).into_iter().try_for_each(|name| {
         write!(out, "latency_percentiles_usec_{name}:p50=0.001,p99=0.001,p99.9=0.001\r\n")
     })
 }
@@ -76,8 +76,8 @@ pub(super) fn key_sizes(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Resu
     const KINDS: [&str; 5] =
         ["strings_sizes", "lists_items", "sets_items", "zsets_items", "hashes_items"];
     /// One bucket for each power of two below 2^63, plus one for empty strings.
-    const PLACES: usize = 64;
-    let mut counts = [[0_u64; PLACES]; KINDS.len()];
+    const BUCKETS: usize = 64;
+    let mut counts = [[0_u64; BUCKETS]; KINDS.len()];
     for (_, entry) in node.keys.iter() {
         let (kind, size) = match &entry.value {
             Value::String(bytes) => (0, bytes.len()),
@@ -100,6 +100,6 @@ pub(super) fn key_sizes(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Resu
 }
 
 /// Returns the lower bound of a bucket.
-const fn lower(place: usize) -> u64 {
-    if place == 0 { 0 } else { 1 << (place - 1) }
+const fn lower(bucket: usize) -> u64 {
+    if bucket == 0 { 0 } else { 1 << (bucket - 1) }
 }

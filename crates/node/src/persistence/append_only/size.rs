@@ -7,7 +7,7 @@ use sim_store::time::Millis;
 
 /// The size of the append-only file, in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Size {
+pub(crate) struct AofSize {
     pub(crate) current: u64,
     /// The size after the last load or rewrite (`aof_base_size`).
     pub(crate) base: u64,
@@ -18,12 +18,12 @@ pub(crate) struct Size {
     rewriting: Option<(u64, u64)>,
 }
 
-impl Size {
+impl AofSize {
     /// Estimates the size of an existing file from its keys, as if it had just been rewritten.
-    pub(crate) fn found(dump: &Dump) -> Size {
+    pub(crate) fn found(dump: &Dump) -> AofSize {
         let is_new = dump.keys.is_empty() && dump.keys.saved_at.is_none();
         let bytes = if is_new { 0 } else { dump.bytes_of_keys() };
-        Size { current: bytes, base: bytes, ..Size::default() }
+        AofSize { current: bytes, base: bytes, ..AofSize::default() }
     }
 
     /// Accounts for an appended write.
@@ -44,7 +44,7 @@ impl Size {
     pub(crate) fn end_rewrite(&mut self) {
         if let Some((keys, before)) = self.rewriting {
             let size = keys + self.current.saturating_sub(before);
-            *self = Size { current: size, base: size, ..Size::default() };
+            *self = AofSize { current: size, base: size, ..AofSize::default() };
         }
     }
 }
@@ -84,9 +84,9 @@ mod tests {
     use sim_store::resp::args;
 
     #[test]
-    fn times_to_die_are_dates_in_the_file() {
+    fn ttls_are_stored_as_absolute_times() {
         let now = Millis(1_622_073_600_000);
-        for (said, written) in [
+        for (command, written) in [
             ("SET b 1 PX 100000", "SET b 1 PXAT 1622073700000"),
             ("EXPIRE b 100", "PEXPIREAT b 1622073700000"),
             ("PEXPIRE b 100000", "PEXPIREAT b 1622073700000"),
@@ -95,12 +95,12 @@ mod tests {
             ("DEL b", "DEL b"),
         ] {
             let write = |words: &str| Write::new(args(words.split(' ')), None);
-            assert_eq!(bytes_in_file(&write(said), now), write(written).wire_bytes(), "{said}");
+            assert_eq!(bytes_in_file(&write(command), now), write(written).wire_bytes(), "{command}");
         }
     }
 
     #[test]
-    fn info_tells_how_large_the_file_is() {
+    fn info_reports_aof_size() {
         let mut config = Config::default();
         config.set("appendonly", "yes").unwrap();
         let mut lab = Lab::start(1, |_| Disk::default(), config);

@@ -32,7 +32,7 @@ fn with_an_append_only_file_everything_survives_a_kill() {
 }
 
 #[test]
-fn without_one_only_what_was_saved_survives_a_kill() {
+fn without_aof_only_saved_keys_survive_a_kill() {
     let mut lab = alone(&[], None);
     lab.ask(0, "SET saved v");
     lab.ask(0, "SAVE");
@@ -55,9 +55,9 @@ fn a_shutdown_saves_if_there_are_save_points_b_1() {
 }
 
 #[test]
-fn shutdown_can_be_told_what_to_save_b_1() {
+fn shutdown_save_option_overrides_config_b_1() {
     for (what, save, saved) in
-        [(WhatToSave::Nothing, "3600 1", vec![]), (WhatToSave::Everything, "", vec!["k"])]
+        [(ShutdownSave::Nothing, "3600 1", vec![]), (ShutdownSave::Everything, "", vec!["k"])]
     {
         let mut lab = alone(&[("save", save)], None);
         lab.ask(0, "SET k v");
@@ -92,9 +92,9 @@ fn flushall_empties_the_file_too_if_there_are_save_points() {
 }
 
 #[test]
-fn the_next_process_finds_the_keys_that_are_still_alive_13_3_11() {
+fn restart_loads_only_unexpired_keys_13_3_11() {
     let mut found = Keyspace::default();
-    let now = crate::lab::OPENING;
+    let now = crate::lab::START_TIME;
     found.saved_at = Some(now.secs() - 7);
     found.insert_string(b"k", b"v");
     found.insert_string(b"dead", b"v");
@@ -114,7 +114,7 @@ fn the_next_process_finds_the_keys_that_are_still_alive_13_3_11() {
 }
 
 #[test]
-fn a_string_that_was_changed_in_place_is_raw_until_it_is_written_or_loaded_anew() {
+fn modified_string_stays_raw_until_rewritten_or_loaded() {
     let mut lab = alone(&[], None);
     let encoding = |lab: &mut Lab, key: &str| {
         let reply = lab.ask(0, &format!("OBJECT ENCODING {key}"));
@@ -135,7 +135,7 @@ fn a_string_that_was_changed_in_place_is_raw_until_it_is_written_or_loaded_anew(
 }
 
 #[test]
-fn keys_die_at_the_first_tick_after_their_time() {
+fn keys_expire_at_next_cron() {
     let mut lab = alone(&[], None);
     lab.ask(0, "SET k v PX 50");
     lab.run(200);
@@ -144,7 +144,7 @@ fn keys_die_at_the_first_tick_after_their_time() {
 }
 
 #[test]
-fn a_replica_that_has_not_found_its_master_yet_deletes_no_dead_keys() {
+fn replica_without_master_does_not_expire_keys() {
     let mut lab = Lab::formed(2, 1, 15_000);
     let now = lab.now.millis();
     let replica = lab.node(2);
@@ -163,7 +163,7 @@ fn a_replica_that_has_not_found_its_master_yet_deletes_no_dead_keys() {
 }
 
 #[test]
-fn dead_keys_stay_while_debug_set_active_expire_is_off() {
+fn debug_set_active_expire_disables_expiry() {
     let mut lab = alone(&[], None);
     lab.ask(0, "DEBUG SET-ACTIVE-EXPIRE 0");
     lab.ask(0, "SET k v PX 50");

@@ -6,7 +6,7 @@ use crate::replication::upstream::{HandshakeStep, Upstream};
 use crate::wire::replication::ReplMessage;
 use sim_store::rules::Version;
 
-use super::{masked, told};
+use super::{masked, log_since};
 
 /// Drops the link at handshake step `awaits`, and returns the replica's log lines and resulting
 /// state.
@@ -17,7 +17,7 @@ fn cut(awaits: HandshakeStep, loss: LinkLoss) -> (Vec<String>, Upstream) {
 /// Like `cut`, with a replica that runs `version`.
 fn cut_in(version: Version, awaits: HandshakeStep, loss: LinkLoss) -> (Vec<String>, Upstream) {
     let mut lab = Lab::formed(3, 0, 2_000);
-    lab.follow_version(version);
+    lab.set_version(version);
     lab.run(3_000);
     // Isolate the replica, so that it receives only the messages injected below.
     lab.isolate(1);
@@ -41,7 +41,7 @@ fn cut_in(version: Version, awaits: HandshakeStep, loss: LinkLoss) -> (Vec<Strin
     }
     let from = lab.lines.len();
     lab.input(1, Input::ReplLost(end, loss));
-    (masked(&told(&lab, 1, from)), lab.node(1).replication.upstream.clone())
+    (masked(&log_since(&lab, 1, from)), lab.node(1).replication.upstream.clone())
 }
 
 const PORT: &str = "S (Non critical) Master does not understand REPLCONF listening-port: -Reading \
@@ -56,7 +56,7 @@ const RESET: &str = "Connection reset by peer";
 const NO_ERROR: &str = "Resource temporarily unavailable";
 
 #[test]
-fn an_error_counts_as_the_answer_to_replconf_a7() {
+fn read_error_is_taken_as_replconf_reply_a7() {
     for (awaits, first) in [
         (HandshakeStep::ListeningPort, Some(PORT)),
         (HandshakeStep::Address, Some(ADDRESS)),
@@ -78,7 +78,7 @@ fn an_error_counts_as_the_answer_to_replconf_a7() {
 }
 
 #[test]
-fn a_request_is_still_written_to_a_link_that_was_closed_in_good_order_a7() {
+fn psync_is_still_written_after_clean_close_a7() {
     let (lines, upstream) = cut(HandshakeStep::ListeningPort, LinkLoss::Closed);
     assert_eq!(
         lines,
@@ -96,7 +96,7 @@ fn a_request_is_still_written_to_a_link_that_was_closed_in_good_order_a7() {
 }
 
 #[test]
-fn a_link_that_is_closed_instead_of_an_answer_to_psync_is_dialled_anew_at_once_a10() {
+fn close_during_psync_reconnects_immediately_a10() {
     let (lines, upstream) = cut(HandshakeStep::Psync, LinkLoss::Closed);
     assert_eq!(
         lines,
@@ -116,7 +116,7 @@ fn a_link_that_is_closed_instead_of_an_answer_to_psync_is_dialled_anew_at_once_a
 }
 
 #[test]
-fn a_replica_that_changes_its_master_remembers_since_when_it_has_none_8_2_2() {
+fn switching_master_records_disconnect_time_8_2_2() {
     const YEAR: i64 = 365 * 24 * 3_600;
     let mut lab = Lab::formed(2, 2, 2_000);
     lab.run(4_000);
@@ -135,7 +135,7 @@ fn a_lost_answer_to_ping_ends_the_attempt_a7() {
 }
 
 #[test]
-fn later_versions_know_a_missing_answer_and_keep_what_they_know() {
+fn later_versions_detect_missing_reply() {
     let lines = |version, awaits, loss| {
         let (lines, upstream) = cut_in(Version::named(version).unwrap(), awaits, loss);
         assert_eq!(upstream, Upstream::Waiting);
@@ -145,12 +145,12 @@ fn later_versions_know_a_missing_answer_and_keep_what_they_know() {
     let during_handshake = "S Master did not respond to command during SYNC handshake".to_owned();
     let after_psync = "S Master did not reply to PSYNC, will try later".to_owned();
     for awaits in [HandshakeStep::Ping, HandshakeStep::Capabilities] {
-        let said = lines("redis-7.0", awaits, LinkLoss::Closed);
-        assert_eq!(said, [missing("Success"), during_handshake.clone()]);
+        let logged = lines("redis-7.0", awaits, LinkLoss::Closed);
+        assert_eq!(logged, [missing("Success"), during_handshake.clone()]);
         assert_eq!(lines("valkey-9.1", awaits, LinkLoss::Reset), [missing(RESET)]);
     }
     for awaits in [HandshakeStep::Psync, HandshakeStep::RdbChannel] {
-        let said = lines("redis-8.2", awaits, LinkLoss::Reset);
-        assert_eq!(said, [missing(RESET), after_psync.clone()]);
+        let logged = lines("redis-8.2", awaits, LinkLoss::Reset);
+        assert_eq!(logged, [missing(RESET), after_psync.clone()]);
     }
 }

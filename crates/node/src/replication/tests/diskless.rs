@@ -5,7 +5,7 @@ use crate::replication::downstream::ReplicaStage;
 use sim_store::resp::Reply;
 use sim_store::text::log::Level;
 
-use super::{masked, offsets, told, write};
+use super::{masked, offsets, log_since, write};
 
 /// Returns three masters, of which node 0 has 5 MB of data and diskless sync enabled.
 fn streaming(delay: &str) -> Lab {
@@ -27,7 +27,7 @@ fn info(lab: &mut Lab, node: usize, section: &str) -> String {
 }
 
 #[test]
-fn a_child_writes_to_a_replica_which_gets_the_stream_when_it_has_all_a9() {
+fn diskless_sync_sends_rdb_then_stream_a9() {
     let mut lab = streaming("0");
     let from = lab.lines.len();
     follow(&mut lab, 1);
@@ -38,7 +38,7 @@ fn a_child_writes_to_a_replica_which_gets_the_stream_when_it_has_all_a9() {
     assert!(info(&mut lab, 1, "replication").contains("master_sync_total_bytes:0\r\n"));
     lab.run(2_000);
     assert_eq!(
-        masked(&told(&lab, 0, from)),
+        masked(&log_since(&lab, 0, from)),
         [
             "M Replica 10.0.0.2:7000 asks for synchronization",
             "M Partial resynchronization not accepted: Replication ID mismatch (Replica asked for \
@@ -64,7 +64,7 @@ fn a_child_writes_to_a_replica_which_gets_the_stream_when_it_has_all_a9() {
 }
 
 #[test]
-fn more_replicas_are_waited_for_and_those_who_come_too_late_get_their_own_child_a9() {
+fn late_replica_waits_for_next_diskless_sync_a9() {
     let mut lab = streaming("5");
     follow(&mut lab, 1);
     assert!(lab.logged(0, "Delay next BGSAVE for diskless SYNC"));
@@ -96,7 +96,7 @@ fn a_child_whose_last_replica_is_gone_is_killed_a9() {
 }
 
 #[test]
-fn a_replica_that_loads_from_the_connection_refuses_commands_meanwhile_9_0_2() {
+fn diskless_load_rejects_commands_9_0_2() {
     let mut lab = streaming("0");
     lab.ask(1, "CONFIG SET repl-diskless-load swapdb");
     follow(&mut lab, 1);
@@ -135,7 +135,7 @@ fn cut_off(load: &str) -> Lab {
 }
 
 #[test]
-fn a_replica_whose_load_is_cut_off_has_its_old_keys_again_a9() {
+fn swapdb_restores_keys_after_failed_load_a9() {
     let mut lab = cut_off("swapdb");
     let from = lab
         .lines
@@ -167,14 +167,14 @@ fn a_replica_whose_load_is_cut_off_has_its_old_keys_again_a9() {
 }
 
 #[test]
-fn a_replica_that_had_nothing_to_keep_is_empty_after_a_load_that_failed_a9() {
+fn on_empty_db_is_empty_after_failed_load_a9() {
     let mut lab = cut_off("on-empty-db");
     assert!(lab.logged(1, "Failed trying to load the MASTER synchronization DB from socket"));
     assert!(lab.node(1).keys.is_empty());
 }
 
 #[test]
-fn a_replica_with_keys_loads_from_a_file_unless_it_may_swap_a9() {
+fn on_empty_db_uses_file_if_replica_has_keys_a9() {
     let mut lab = streaming("0");
     lab.act(1, |node, _| node.keys.insert_string(b"old", b"v"));
     lab.ask(1, "CONFIG SET repl-diskless-load on-empty-db");
@@ -187,7 +187,7 @@ fn a_replica_with_keys_loads_from_a_file_unless_it_may_swap_a9() {
 }
 
 #[test]
-fn a_load_ends_when_the_master_says_nothing_for_too_long_a9() {
+fn diskless_load_times_out_a9() {
     let mut lab = streaming("0");
     lab.ask(1, "CONFIG SET repl-diskless-load swapdb");
     follow(&mut lab, 1);
@@ -199,7 +199,7 @@ fn a_load_ends_when_the_master_says_nothing_for_too_long_a9() {
 }
 
 #[test]
-fn what_follows_the_data_set_waits_until_it_is_loaded_a9() {
+fn stream_is_deferred_until_load_completes_a9() {
     let mut lab = streaming("0");
     lab.ask(0, "CONFIG SET repl-diskless-sync no");
     lab.ask(0, "CONFIG SET rdb-key-save-delay 0");
@@ -217,7 +217,7 @@ fn what_follows_the_data_set_waits_until_it_is_loaded_a9() {
 }
 
 #[test]
-fn a_loading_replica_has_replicas_wait_for_it_9_0_2() {
+fn loading_replica_refuses_sub_replicas_9_0_2() {
     let mut lab = streaming("0");
     lab.ask(1, "CONFIG SET repl-diskless-load swapdb");
     follow(&mut lab, 1);

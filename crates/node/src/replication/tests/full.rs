@@ -8,14 +8,14 @@ use crate::replication::downstream::ReplicaStage;
 use sim_store::resp::{Reply, args};
 use sim_store::text::log::Role;
 
-use super::{calm, masked, offsets, told, write};
+use super::{converged, masked, offsets, log_since, write};
 
 #[test]
-fn a_brand_new_replica_tries_a_partial_resync_and_gets_everything_15_28() {
+fn new_replica_tries_psync_and_gets_full_resync_15_28() {
     let mut lab = Lab::formed(3, 3, 2_000);
     lab.run(4_000);
     let from = lab.lines.iter().position(|line| line.text.starts_with("Before turning")).unwrap();
-    let replica = masked(&told(&lab, 3, from));
+    let replica = masked(&log_since(&lab, 3, from));
     assert_eq!(
         replica.iter().map(String::as_str).collect::<Vec<_>>(),
         [
@@ -39,7 +39,7 @@ fn a_brand_new_replica_tries_a_partial_resync_and_gets_everything_15_28() {
             "S MASTER <-> REPLICA sync: Finished with success",
         ]
     );
-    let master = masked(&told(&lab, 0, from));
+    let master = masked(&log_since(&lab, 0, from));
     assert_eq!(
         master.iter().map(String::as_str).collect::<Vec<_>>(),
         [
@@ -64,14 +64,14 @@ fn a_brand_new_replica_tries_a_partial_resync_and_gets_everything_15_28() {
 
 #[test]
 fn the_child_writes_with_its_own_process_id_13_1() {
-    let lab = calm();
+    let lab = converged();
     let line = lab.lines.iter().find(|line| line.text == "DB saved on disk").unwrap();
     let Role::Fork(pid) = line.role else { panic!("the line should come from a child") };
     assert!(lab.logged(line.node, &format!("Background saving started by pid {pid}")));
 }
 
 #[test]
-fn a_second_replica_shares_the_child_of_the_first_and_loses_nothing_a9() {
+fn second_replica_shares_running_save_a9() {
     let mut lab = Lab::formed(3, 0, 2_000);
     lab.run(3_000);
     let to = crate::lab::endpoint(0);
@@ -80,7 +80,7 @@ fn a_second_replica_shares_the_child_of_the_first_and_loses_nothing_a9() {
     let from = lab.lines.len();
     lab.act(2, |node, ctx| node.follow(ctx, to));
     write(&mut lab, 0, "SET key 2");
-    let lines = told(&lab, 0, from);
+    let lines = log_since(&lab, 0, from);
     assert_eq!(lines.last().unwrap(), "M Waiting for end of BGSAVE for SYNC");
     assert!(!lines.iter().any(|line| line.contains("Starting BGSAVE")));
     lab.run(300);
@@ -98,7 +98,7 @@ fn a_replica_with_an_append_only_file_rewrites_it_after_a_full_resync_a9() {
     let other = lab.peer(3, 1);
     lab.on_bus(3, |bus, ctx| bus.set_my_master(ctx, other));
     lab.run(400);
-    let lines = masked(&told(&lab, 3, from));
+    let lines = masked(&log_since(&lab, 3, from));
     let start = lines.iter().position(|line| line.ends_with("Finished with success")).unwrap();
     assert_eq!(
         lines[start + 1..],
@@ -127,14 +127,14 @@ fn saving() -> Lab {
 }
 
 #[test]
-fn a_replica_whose_child_is_killed_is_dropped_and_asks_anew_a9() {
+fn killed_save_makes_replica_retry_a9() {
     let mut lab = saving();
     let from = lab.lines.len();
     lab.ask(0, "FLUSHALL");
     assert!(!lab.logged(0, "Background saving terminated by signal 10"), "the child should not be reaped yet");
     assert!(lab.node(0).server.storage.is_saving());
     lab.run(300);
-    let lines = masked(&told(&lab, 0, from));
+    let lines = masked(&log_since(&lab, 0, from));
     let end = lines.iter().position(|line| line.ends_with("by signal 10")).unwrap();
     assert_eq!(
         lines[end..end + 3],
@@ -150,7 +150,7 @@ fn a_replica_whose_child_is_killed_is_dropped_and_asks_anew_a9() {
 }
 
 #[test]
-fn a_replica_that_waits_for_another_child_gets_its_own_as_soon_as_that_ends_a9() {
+fn replica_save_starts_when_other_child_exits_a9() {
     for task in ["BGSAVE", "BGREWRITEAOF"] {
         let mut lab = Lab::formed(3, 0, 2_000);
         lab.run(3_000);
@@ -158,17 +158,17 @@ fn a_replica_that_waits_for_another_child_gets_its_own_as_soon_as_that_ends_a9()
         lab.act(1, |node, ctx| node.follow(ctx, endpoint(0)));
         assert_eq!(lab.node(0).replication.replicas[0].stage, ReplicaStage::WaitSave);
         lab.run(2_000);
-        let said = |text: &str| {
+        let logged_at = |text: &str| {
             let line = lab.lines.iter().find(|line| line.node == 0 && line.text.contains(text));
             line.unwrap().at
         };
-        let ended = said("terminated with success");
-        assert_eq!(said("Starting BGSAVE for SYNC with target: disk"), ended, "{task}");
+        let ended = logged_at("terminated with success");
+        assert_eq!(logged_at("Starting BGSAVE for SYNC with target: disk"), ended, "{task}");
     }
 }
 
 #[test]
-fn a_large_data_set_takes_a_while_to_send_a2() {
+fn large_rdb_takes_time_to_send_a2() {
     let mut lab = saving();
     lab.run_until_logged(1_000, 0, "Background saving terminated with success");
     let online = "Synchronization with replica 10.0.0.2:7000 succeeded";
@@ -187,7 +187,7 @@ fn a_large_data_set_takes_a_while_to_send_a2() {
 }
 
 #[test]
-fn a_replica_that_is_lost_while_it_gets_the_data_set_asks_anew_a10() {
+fn replica_lost_during_transfer_is_dropped_a10() {
     let mut lab = saving();
     lab.run_until_logged(1_000, 0, "Background saving terminated with success");
     lab.kill(1);
@@ -197,7 +197,7 @@ fn a_replica_that_is_lost_while_it_gets_the_data_set_asks_anew_a10() {
 }
 
 #[test]
-fn a_child_is_told_from_its_successor_whatever_the_statistics_say() {
+fn child_pids_stay_unique_after_resetstat() {
     let mut lab = Lab::formed(3, 0, 2_000);
     lab.run(3_000);
     lab.ask(0, "DEBUG POPULATE 100 {b} 3000");
@@ -245,7 +245,7 @@ fn cut_short() -> Lab {
 }
 
 #[test]
-fn a_load_that_another_one_cuts_short_leaves_nothing_in_memory_a9() {
+fn interrupted_load_leaves_no_keys_a9() {
     let mut lab = cut_short();
     assert!(lab.node(1).keys.iter().all(|(key, _)| key.starts_with(b"{c}")));
     lab.run(12_000);
@@ -255,15 +255,15 @@ fn a_load_that_another_one_cuts_short_leaves_nothing_in_memory_a9() {
 }
 
 #[test]
-fn the_append_only_file_keeps_the_keys_from_before_the_first_of_two_loads_a9() {
+fn aof_keeps_original_keys_during_second_load_a9() {
     let mut lab = cut_short();
     let left = lab.nodes[1].take().unwrap().surviving_keys(Death::Killed).unwrap();
     assert_eq!(left.iter().map(|(key, _)| key).collect::<Vec<_>>(), [b"old"]);
 }
 
 #[test]
-fn a_client_that_says_sync_gets_the_data_set_and_counts_as_a_replica_meanwhile_a9() {
-    let mut lab = calm();
+fn sync_client_gets_rdb_and_counts_as_replica_a9() {
+    let mut lab = converged();
     lab.ask(0, "SET foo2 Hello");
     let from = lab.lines.len();
     lab.replies.clear();
@@ -281,7 +281,7 @@ fn a_client_that_says_sync_gets_the_data_set_and_counts_as_a_replica_meanwhile_a
     lab.input(0, Input::ClientGone(CLIENT));
     assert_eq!(lab.node(0).replication.replicas.len(), 1);
     assert_eq!(
-        masked(&told(&lab, 0, from)),
+        masked(&log_since(&lab, 0, from)),
         [
             "M Replica 127.0.0.1:<unknown-replica-port> asks for synchronization",
             "M Starting BGSAVE for SYNC with target: disk",
@@ -296,13 +296,13 @@ fn a_client_that_says_sync_gets_the_data_set_and_counts_as_a_replica_meanwhile_a
 }
 
 #[test]
-fn a_client_that_says_sync_is_not_streamed_to_a9() {
-    let mut lab = calm();
+fn sync_client_disables_diskless_transfer_a9() {
+    let mut lab = converged();
     lab.ask(0, "CONFIG SET repl-diskless-sync yes");
     let from = lab.lines.len();
     lab.input(0, Input::Command(CLIENT, args(["SYNC"]).into()));
     assert_eq!(
-        masked(&told(&lab, 0, from)),
+        masked(&log_since(&lab, 0, from)),
         [
             "M Replica 127.0.0.1:<unknown-replica-port> asks for synchronization",
             "M Starting BGSAVE for SYNC with target: disk",

@@ -4,7 +4,7 @@ mod cut;
 mod diskless;
 mod full;
 mod pause;
-mod secrets;
+mod auth;
 
 use crate::Node;
 use crate::bus::manual_failover::FailoverMode;
@@ -15,7 +15,7 @@ use sim_store::resp::{Reply, args};
 use sim_store::text::log::Level;
 
 /// Returns three masters with one synced replica each. Node 3 replicates node 0.
-fn calm() -> Lab {
+fn converged() -> Lab {
     let mut lab = Lab::formed(3, 3, 2_000);
     lab.run(4_000);
     assert!(lab.node(3).replication.upstream.is_connected());
@@ -24,7 +24,7 @@ fn calm() -> Lab {
 
 /// Returns a node's log lines at `notice` level or above since line `from`, prefixed with the role
 /// character.
-fn told(lab: &Lab, node: usize, from: usize) -> Vec<String> {
+fn log_since(lab: &Lab, node: usize, from: usize) -> Vec<String> {
     lab.lines[from..]
         .iter()
         .filter(|line| line.node == node && line.level >= Level::Notice)
@@ -61,8 +61,8 @@ fn masked(lines: &[String]) -> Vec<String> {
 }
 
 #[test]
-fn a_write_reaches_the_replica_after_a_select_and_counts_its_bytes_a3() {
-    let mut lab = calm();
+fn write_is_preceded_by_select_and_advances_offset_a3() {
+    let mut lab = converged();
     write(&mut lab, 0, "SET key Hello");
     let set = "*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nHello\r\n".len() as u64;
     assert_eq!(offsets(&mut lab, &[0, 3]), [23 + set, 23 + set]);
@@ -72,7 +72,7 @@ fn a_write_reaches_the_replica_after_a_select_and_counts_its_bytes_a3() {
 }
 
 #[test]
-fn a_master_without_any_replica_counts_nothing_15_27() {
+fn offset_stays_zero_without_replicas_15_27() {
     let mut lab = Lab::formed(3, 0, 2_000);
     lab.run(3_000);
     write(&mut lab, 0, "SET key Hello");
@@ -80,8 +80,8 @@ fn a_master_without_any_replica_counts_nothing_15_27() {
 }
 
 #[test]
-fn a_master_pings_its_replicas_every_tenth_second_a4() {
-    let mut lab = calm();
+fn master_pings_replicas_every_ten_seconds_a4() {
+    let mut lab = converged();
     let before = offsets(&mut lab, &[0, 3]);
     lab.run(60_500);
     let after = offsets(&mut lab, &[0, 3]);
@@ -90,8 +90,8 @@ fn a_master_pings_its_replicas_every_tenth_second_a4() {
 }
 
 #[test]
-fn a_replica_that_lost_its_link_gets_only_what_it_missed_a8() {
-    let mut lab = calm();
+fn reconnected_replica_resyncs_partially_a8() {
+    let mut lab = converged();
     write(&mut lab, 0, "SET key 1");
     let link = lab.node(3).replication.upstream.link().unwrap();
     let from = lab.lines.len();
@@ -104,7 +104,7 @@ fn a_replica_that_lost_its_link_gets_only_what_it_missed_a8() {
     let missed = StreamCommand::write(args(["SET", "key", "2"])).wire_bytes();
     let offset = offsets(&mut lab, &[0])[0];
     assert_eq!(
-        masked(&told(&lab, 3, from)),
+        masked(&log_since(&lab, 3, from)),
         [
             "S Connection with master lost.",
             "S Caching the disconnected master state.",
@@ -118,7 +118,7 @@ fn a_replica_that_lost_its_link_gets_only_what_it_missed_a8() {
         ]
     );
     assert_eq!(
-        told(&lab, 0, from)[2..],
+        log_since(&lab, 0, from)[2..],
         [format!(
             "M Partial resynchronization request from 10.0.0.4:7000 accepted. Sending {missed} \
              bytes of backlog starting from offset {}.",
@@ -129,22 +129,22 @@ fn a_replica_that_lost_its_link_gets_only_what_it_missed_a8() {
 }
 
 #[test]
-fn an_old_master_may_continue_if_it_got_no_further_than_its_successor_15_26() {
-    let mut lab = calm();
+fn old_master_resyncs_partially_if_not_ahead_15_26() {
+    let mut lab = converged();
     write(&mut lab, 0, "SET key 1");
     let from = lab.lines.len();
     lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Takeover, ""));
     lab.run(3_000);
     assert_eq!(lab.node(0).bus.my_master(), lab.find(0, 3));
-    let lines = masked(&told(&lab, 0, from));
+    let lines = masked(&log_since(&lab, 0, from));
     assert!(lines.contains(&"S Successful partial resynchronization with master.".to_owned()));
     assert!(lines.contains(&"S Master replication ID changed to ID".to_owned()));
     assert_eq!(offsets(&mut lab, &[0]), offsets(&mut lab, &[3]));
 }
 
 #[test]
-fn an_old_master_that_went_on_alone_must_start_anew_15_26() {
-    let mut lab = calm();
+fn diverged_old_master_needs_full_resync_15_26() {
+    let mut lab = converged();
     lab.isolate(0);
     // The isolated master still considers its replica connected, so it keeps adding PINGs to the
     // stream.
@@ -156,18 +156,18 @@ fn an_old_master_that_went_on_alone_must_start_anew_15_26() {
     lab.run(8_000);
     let limit = "M Partial resynchronization not accepted: Requested offset for second ID was 15, \
                  but I can reply up to 1";
-    assert!(told(&lab, 3, from).iter().any(|line| line == limit), "{:#?}", told(&lab, 3, from));
-    assert!(told(&lab, 0, from).iter().any(|line| line.starts_with("S Full resync from master")));
+    assert!(log_since(&lab, 3, from).iter().any(|line| line == limit), "{:#?}", log_since(&lab, 3, from));
+    assert!(log_since(&lab, 0, from).iter().any(|line| line.starts_with("S Full resync from master")));
 }
 
 #[test]
-fn a_dead_master_is_tried_again_every_second_in_three_lines_a7() {
-    let mut lab = calm();
+fn replica_retries_dead_master_every_second_a7() {
+    let mut lab = converged();
     lab.kill(0);
     let from = lab.lines.len();
     lab.run(1_000);
     assert_eq!(
-        told(&lab, 3, from),
+        log_since(&lab, 3, from),
         [
             "S Connecting to MASTER 10.0.0.1:7000",
             "S MASTER <-> REPLICA sync started",
@@ -177,8 +177,8 @@ fn a_dead_master_is_tried_again_every_second_in_three_lines_a7() {
 }
 
 #[test]
-fn a_silent_master_is_given_up_after_60_s_a4() {
-    let mut lab = calm();
+fn silent_master_times_out_after_60_s_a4() {
+    let mut lab = converged();
     lab.isolate(0);
     for node in [1, 2] {
         lab.isolate(node);
@@ -187,15 +187,15 @@ fn a_silent_master_is_given_up_after_60_s_a4() {
     let text = "MASTER timeout: no data nor PING received...";
     let waited = lab.run_until_logged(80_000, 3, text);
     assert!((56_000..=63_000).contains(&waited), "{waited}");
-    assert!(told(&lab, 3, from).contains(&"S Reconnecting to MASTER 10.0.0.1:7000".to_owned()));
+    assert!(log_since(&lab, 3, from).contains(&"S Reconnecting to MASTER 10.0.0.1:7000".to_owned()));
     lab.run_until_logged(70_000, 3, "Timeout connecting to the MASTER...");
     let text = "S Reconnecting to MASTER 10.0.0.1:7000 after failure";
-    assert!(told(&lab, 3, from).contains(&text.to_owned()));
+    assert!(log_since(&lab, 3, from).contains(&text.to_owned()));
 }
 
 #[test]
-fn a_silent_replica_is_given_up_after_60_s_a4() {
-    let mut lab = calm();
+fn silent_replica_times_out_after_60_s_a4() {
+    let mut lab = converged();
     lab.isolate(3);
     let text = format!("Disconnecting timedout replica (streaming sync): {}:7000", ip(3));
     let waited = lab.run_until_logged(80_000, 0, &text);
@@ -204,8 +204,8 @@ fn a_silent_replica_is_given_up_after_60_s_a4() {
 }
 
 #[test]
-fn a_replica_without_a_link_to_its_master_takes_no_replicas_a8() {
-    let mut lab = calm();
+fn disconnected_replica_refuses_psync_a8() {
+    let mut lab = converged();
     let (to, master) = (crate::lab::endpoint(3), crate::lab::endpoint(0));
     lab.kill(0);
     lab.run(100);
@@ -219,7 +219,7 @@ fn a_replica_without_a_link_to_its_master_takes_no_replicas_a8() {
 
 #[test]
 fn a_replica_passes_the_stream_on_unchanged_a3() {
-    let mut lab = calm();
+    let mut lab = converged();
     let to = crate::lab::endpoint(3);
     lab.act(4, |node, ctx| node.follow(ctx, to));
     lab.run(2_000);
@@ -234,25 +234,25 @@ fn a_replica_passes_the_stream_on_unchanged_a3() {
 }
 
 #[test]
-fn a_master_that_has_no_replicas_for_an_hour_begins_a_new_history_a4() {
-    let mut lab = calm();
+fn backlog_ttl_expiry_changes_replication_id_a4() {
+    let mut lab = converged();
     lab.node(0).config.repl_backlog_ttl = 30;
     let id = lab.node(0).replication.history.id;
     lab.kill(3);
     let from = lab.lines.len();
     lab.run(33_000);
     let text = "M Replication backlog freed after 30 seconds without connected replicas.";
-    assert!(told(&lab, 0, from).contains(&text.to_owned()));
+    assert!(log_since(&lab, 0, from).contains(&text.to_owned()));
     assert_ne!(lab.node(0).replication.history.id, id);
     assert!(lab.node(0).replication.history.backlog.is_none());
 }
 
 #[test]
 fn a_promoted_replica_logs_as_a_master_once_its_address_is_cleared_13_1() {
-    let mut lab = calm();
+    let mut lab = converged();
     let from = lab.lines.len();
     lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Takeover, ""));
-    let lines = masked(&told(&lab, 3, from));
+    let lines = masked(&log_since(&lab, 3, from));
     assert_eq!(
         lines[..6],
         [
@@ -268,12 +268,12 @@ fn a_promoted_replica_logs_as_a_master_once_its_address_is_cleared_13_1() {
 }
 
 #[test]
-fn a_replica_that_changes_masters_drops_the_old_link_as_a_master_13_1() {
-    let mut lab = calm();
+fn old_link_is_logged_with_master_role_13_1() {
+    let mut lab = converged();
     let from = lab.lines.len();
     let other = lab.peer(3, 1);
     lab.on_bus(3, |bus, ctx| bus.set_my_master(ctx, other));
-    let lines = masked(&told(&lab, 3, from));
+    let lines = masked(&log_since(&lab, 3, from));
     assert_eq!(
         lines[..4],
         [
@@ -289,7 +289,7 @@ fn a_replica_that_changes_masters_drops_the_old_link_as_a_master_13_1() {
 
 #[test]
 fn info_has_its_fields_in_order_a2() {
-    let mut lab = calm();
+    let mut lab = converged();
     lab.run(7_000);
     let names = |text: String| -> Vec<String> {
         text.lines().map(|line| line.split(':').next().unwrap().to_owned()).collect()
@@ -321,8 +321,8 @@ fn info_has_its_fields_in_order_a2() {
 }
 
 #[test]
-fn role_tells_how_far_the_link_has_come_a1() {
-    let mut lab = calm();
+fn role_shows_link_state_a1() {
+    let mut lab = converged();
     let Reply::Array(role) = lab.node(3).role_reply().into_resp2() else { panic!("expected an array") };
     assert_eq!(role[0], Reply::bulk("slave"));
     assert_eq!(role[3..], [Reply::bulk("connected"), Reply::Int(0)]);
@@ -334,8 +334,8 @@ fn role_tells_how_far_the_link_has_come_a1() {
 }
 
 #[test]
-fn a_replica_that_is_promoted_begins_a_history_of_its_own_a6() {
-    let mut lab = calm();
+fn promoted_replica_shifts_replication_id_a6() {
+    let mut lab = converged();
     write(&mut lab, 0, "SET key 1");
     let old = lab.node(3).replication.history.position();
     lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Takeover, ""));
@@ -351,25 +351,25 @@ fn a_replica_that_is_promoted_begins_a_history_of_its_own_a6() {
 }
 
 #[test]
-fn a_replica_that_is_told_its_master_again_drops_its_own_replicas_a5() {
-    let mut lab = calm();
+fn setting_master_again_drops_sub_replicas_a5() {
+    let mut lab = converged();
     let (to, master) = (crate::lab::endpoint(3), crate::lab::endpoint(0));
     lab.act(4, |node, ctx| node.follow(ctx, to));
     lab.run(2_000);
     assert_eq!(lab.node(3).replication.replicas.len(), 1);
     let from = lab.lines.len();
     lab.act(3, |node, ctx| node.follow(ctx, master));
-    let lines = told(&lab, 3, from);
+    let lines = log_since(&lab, 3, from);
     assert!(lines.contains(&"S Connection with replica 10.0.0.5:7000 lost.".to_owned()));
     assert!(lab.node(3).replication.upstream.is_connected(), "the replica should have reconnected");
 }
 
 #[test]
-fn a_lost_master_is_dialled_again_at_once_a10() {
-    let mut lab = calm();
+fn replica_reconnects_immediately_a10() {
+    let mut lab = converged();
     let from = lab.lines.len();
     lab.kill(0);
-    let lines = told(&lab, 3, from);
+    let lines = log_since(&lab, 3, from);
     assert_eq!(
         lines[..4],
         [
@@ -384,8 +384,8 @@ fn a_lost_master_is_dialled_again_at_once_a10() {
 }
 
 #[test]
-fn the_age_of_data_is_that_of_the_last_word_or_of_the_loss_a11() {
-    let mut lab = calm();
+fn data_age_counts_from_last_contact_or_disconnect_a11() {
+    let mut lab = converged();
     lab.node(3).config.replica_no_failover = true;
     lab.isolate(0);
     let silence = |lab: &mut Lab| {
@@ -404,7 +404,7 @@ fn the_age_of_data_is_that_of_the_last_word_or_of_the_loss_a11() {
 
 #[test]
 fn replication_links_can_be_killed_by_their_type_a10() {
-    let mut lab = calm();
+    let mut lab = converged();
     for (node, kind) in [(0, "replica"), (0, "slave"), (3, "master")] {
         let link = lab.node(3).replication.upstream.link().unwrap();
         let from = lab.lines.len();
@@ -412,7 +412,7 @@ fn replication_links_can_be_killed_by_their_type_a10() {
         lab.run(100);
         assert_ne!(lab.node(3).replication.upstream.link(), Some(link), "{kind}");
         assert!(
-            told(&lab, 3, from).iter().any(|line| line.ends_with("Connection with master lost."))
+            log_since(&lab, 3, from).iter().any(|line| line.ends_with("Connection with master lost."))
         );
         assert_eq!(lab.node(0).replication.replicas.len(), 1, "the replica should have reconnected");
     }
@@ -421,8 +421,8 @@ fn replication_links_can_be_killed_by_their_type_a10() {
 }
 
 #[test]
-fn a_master_calls_its_replica_as_that_wants_to_be_called_a7() {
-    let mut lab = calm();
+fn master_shows_announced_replica_address_a7() {
+    let mut lab = converged();
     lab.ask(3, "CONFIG SET replica-announce-ip replica.example");
     lab.ask(3, "CONFIG SET replica-announce-port 7777");
     lab.act(3, |node, ctx| node.drop_master(ctx));

@@ -1,7 +1,7 @@
 //! Tests for the effect of a client pause on replication links (§8.5.3), as observed on Redis
 //! 6.2.3.
 
-use super::{calm, masked, offsets, told};
+use super::{converged, masked, offsets, log_since};
 use crate::bus::manual_failover::FailoverMode;
 use crate::effect::Input;
 use crate::lab::{CLIENT, Lab, endpoint};
@@ -32,14 +32,14 @@ fn bytes_of(commands: &[&str]) -> u64 {
 
 /// Returns a cluster in which node 3 has replicated `SET {b}0 v` from node 0 and is then paused.
 fn paused(how: &str) -> Lab {
-    let mut lab = calm();
+    let mut lab = converged();
     lab.ask(0, "SET {b}0 v");
     assert_eq!(lab.ask(3, &format!("CLIENT PAUSE 4000 {how}")), Reply::ok());
     lab
 }
 
 #[test]
-fn a_paused_replica_counts_the_first_write_and_carries_out_none_8_5_3() {
+fn paused_replica_counts_but_defers_first_write_8_5_3() {
     let mut lab = paused("WRITE");
     let before = offsets(&mut lab, &[3])[0];
     lab.ask(0, "SET {b}1 v");
@@ -60,7 +60,7 @@ fn a_paused_replica_counts_the_first_write_and_carries_out_none_8_5_3() {
 
 #[test]
 fn a_replica_of_a_paused_replica_gets_the_first_write_at_once_8_5_3() {
-    let mut lab = calm();
+    let mut lab = converged();
     lab.act(4, |node, ctx| node.follow(ctx, endpoint(3)));
     lab.run(3_000);
     lab.ask(3, "CLIENT PAUSE 4000 WRITE");
@@ -74,7 +74,7 @@ fn a_replica_of_a_paused_replica_gets_the_first_write_at_once_8_5_3() {
 }
 
 #[test]
-fn a_transaction_that_is_held_back_counts_nothing_until_its_end_8_5_3() {
+fn paused_transaction_counts_only_after_exec_8_5_3() {
     let mut lab = paused("WRITE");
     let before = offsets(&mut lab, &[3]);
     for words in ["MULTI", "SET {b}1 v", "SET {b}2 v", "EXEC"] {
@@ -90,20 +90,20 @@ fn a_transaction_that_is_held_back_counts_nothing_until_its_end_8_5_3() {
 }
 
 #[test]
-fn a_pause_of_writes_lets_pings_through_and_one_of_all_does_not_8_5_3() {
-    for (how, gone_through) in [("WRITE", 2), ("ALL", 1)] {
+fn only_pause_all_blocks_pings_8_5_3() {
+    for (how, delivered) in [("WRITE", 2), ("ALL", 1)] {
         let mut lab = paused(how);
         let before = offsets(&mut lab, &[3])[0];
         for _ in 0..2 {
             lab.act(0, |node, ctx| node.feed(ctx, StreamCommand::Ping));
         }
         let after = offsets(&mut lab, &[3])[0];
-        assert_eq!(after - before, gone_through * 14, "{how}: the first PING should always count");
+        assert_eq!(after - before, delivered * 14, "{how}: the first PING should always count");
     }
 }
 
 #[test]
-fn a_link_that_ends_while_a_write_is_held_back_leaves_nothing_to_go_on_from_8_5_3b() {
+fn link_loss_during_pause_discards_cached_master_8_5_3b() {
     let mut lab = paused("WRITE");
     lab.ask(0, "SET {b}1 v");
     lab.ask(0, "SET {b}2 v");
@@ -113,7 +113,7 @@ fn a_link_that_ends_while_a_write_is_held_back_leaves_nothing_to_go_on_from_8_5_
     assert_eq!(info(&mut lab, 3, "slave_repl_offset"), "1");
     assert_eq!(offsets(&mut lab, &[3]), offset);
     assert_eq!(
-        masked(&told(&lab, 3, from))[..2],
+        masked(&log_since(&lab, 3, from))[..2],
         ["S Connection with master lost.", "S Reconnecting to MASTER 10.0.0.1:7000"]
     );
     lab.run(9_000);
@@ -122,7 +122,7 @@ fn a_link_that_ends_while_a_write_is_held_back_leaves_nothing_to_go_on_from_8_5_
 }
 
 #[test]
-fn after_that_only_a_full_synchronization_helps_8_5_3b() {
+fn link_loss_during_pause_forces_full_resync_8_5_3b() {
     let mut lab = paused("WRITE");
     lab.ask(0, "SET {b}1 v");
     lab.ask(0, "SET {b}2 v");
@@ -134,9 +134,9 @@ fn after_that_only_a_full_synchronization_helps_8_5_3b() {
 }
 
 #[test]
-fn who_wants_to_become_a_replica_waits_for_the_end_of_a_pause_of_all_8_5_3() {
+fn pause_all_delays_replica_handshake_8_5_3() {
     for (how, waits) in [("WRITE", false), ("ALL", true)] {
-        let mut lab = calm();
+        let mut lab = converged();
         lab.ask(0, &format!("CLIENT PAUSE 4000 {how}"));
         lab.act(4, |node, ctx| node.follow(ctx, endpoint(0)));
         lab.run(3_500);
@@ -151,7 +151,7 @@ fn who_wants_to_become_a_replica_waits_for_the_end_of_a_pause_of_all_8_5_3() {
 
 #[test]
 fn the_pause_of_a_manual_failover_holds_back_the_stream_of_the_new_master_8_5_4() {
-    let mut lab = calm();
+    let mut lab = converged();
     lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
     lab.run(1_500);
     assert!(lab.node(3).is_master() && lab.node(0).replication.upstream.is_connected());
@@ -171,7 +171,7 @@ fn the_pause_of_a_manual_failover_holds_back_the_stream_of_the_new_master_8_5_4(
 
 #[test]
 fn writes_right_after_a_manual_failover_are_lost_if_the_new_master_dies_8_5_4() {
-    let mut lab = calm();
+    let mut lab = converged();
     lab.ask(0, "SET {b}1 old");
     lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
     lab.run(1_500);
@@ -186,8 +186,8 @@ fn writes_right_after_a_manual_failover_are_lost_if_the_new_master_dies_8_5_4() 
 }
 
 #[test]
-fn an_old_master_still_counts_keys_whose_time_has_come_8_5_4() {
-    let mut lab = calm();
+fn paused_old_master_keeps_expired_keys_8_5_4() {
+    let mut lab = converged();
     lab.ask(0, "SET {b}1 v PX 900");
     lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
     lab.run(5_000);

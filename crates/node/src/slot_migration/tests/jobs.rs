@@ -4,7 +4,7 @@ use super::{KEYS, cluster, keys_at, listed, slow_down};
 use crate::lab::{Lab, id};
 use sim_store::resp::Reply;
 
-fn give(lab: &mut Lab) -> Reply {
+fn migrate_slot(lab: &mut Lab) -> Reply {
     lab.ask(0, &format!("CLUSTER MIGRATESLOTS SLOTSRANGE 3300 3300 NODE {}", id(1)))
 }
 
@@ -12,7 +12,7 @@ fn give(lab: &mut Lab) -> Reply {
 fn slow() -> Lab {
     let mut lab = cluster("valkey-9.1");
     slow_down(&mut lab);
-    assert_eq!(give(&mut lab), Reply::ok());
+    assert_eq!(migrate_slot(&mut lab), Reply::ok());
     lab.run(300);
     assert_eq!(states(&mut lab, 0), ["snapshotting"]);
     assert_eq!(states(&mut lab, 1), ["receiving-snapshot"]);
@@ -44,9 +44,9 @@ fn logged(lab: &Lab, node: usize) -> Vec<String> {
 }
 
 #[test]
-fn a_slot_is_given_away_with_all_its_keys() {
+fn job_moves_slot_with_its_keys() {
     let mut lab = cluster("valkey-9.1");
-    assert_eq!(give(&mut lab), Reply::ok());
+    assert_eq!(migrate_slot(&mut lab), Reply::ok());
     lab.run(1_000);
     assert_eq!(keys_at(&mut lab, [0, 3, 1, 4]), [0, 0, KEYS, KEYS]);
     for node in [0, 1, 4] {
@@ -114,7 +114,7 @@ fn writes_during_a_job_are_not_lost() {
 }
 
 #[test]
-fn nothing_is_tried_again_if_the_target_dies() {
+fn job_is_not_retried_if_target_dies() {
     let mut lab = slow();
     lab.kill(1);
     lab.run(8_000);
@@ -125,7 +125,7 @@ fn nothing_is_tried_again_if_the_target_dies() {
 }
 
 #[test]
-fn a_slot_stays_with_the_successor_if_the_source_dies() {
+fn promoted_replica_keeps_slot_if_source_dies() {
     let mut lab = slow();
     lab.kill(0);
     lab.run(12_000);
@@ -163,7 +163,7 @@ fn a_job_that_is_cancelled_leaves_nothing_behind() {
 }
 
 #[test]
-fn what_cannot_be_given_away_is_refused() {
+fn invalid_migrateslots_is_rejected() {
     let mut lab = cluster("valkey-9.1");
     let (me, other, third) = (id(0), id(1), id(2));
     for (words, error) in [
@@ -187,8 +187,8 @@ fn what_cannot_be_given_away_is_refused() {
             "ERR Slot ranges in migrations overlap",
         ),
     ] {
-        let said = lab.ask(0, &format!("CLUSTER MIGRATESLOTS {words}"));
-        assert_eq!(said.error(), Some(error), "{words}");
+        let reply = lab.ask(0, &format!("CLUSTER MIGRATESLOTS {words}"));
+        assert_eq!(reply.error(), Some(error), "{words}");
     }
     let refused = lab.ask(3, &format!("CLUSTER MIGRATESLOTS slotsrange 1 2 node {other}"));
     let masters_only = "ERR Slot migration can only be used on primary nodes.";

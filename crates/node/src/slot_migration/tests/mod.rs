@@ -14,14 +14,14 @@ const KEYS: i64 = 10;
 /// Returns masters 0, 1 and 2 with replicas 3, 4 and 5, and ten keys in `SLOT`.
 fn cluster(version: &str) -> Lab {
     let mut lab = Lab::formed(3, 3, 3_000);
-    lab.follow_version(Version::named(version).expect("the version should be known"));
-    (0..6).for_each(|node| lab.node(node).bus.found_shards());
+    lab.set_version(Version::named(version).expect("the version should be known"));
+    (0..6).for_each(|node| lab.node(node).bus.init_shards());
     lab.run(4_000);
     for key in 0..KEYS {
         assert_eq!(lab.ask(0, &format!("SET {{b}}{key} old")), Reply::ok());
     }
     lab.run(1_000);
-    lab.forget_records();
+    lab.clear_records();
     lab
 }
 

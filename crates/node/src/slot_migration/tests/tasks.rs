@@ -41,8 +41,8 @@ fn an_import_gets_a_slot_with_all_its_keys() {
     let task = lab.ask(1, IMPORT).text().expect("the reply should be a task ID").to_owned();
     lab.run(500);
     assert_eq!(keys_at(&mut lab, [0, 3, 1, 4]), [0, 0, KEYS, KEYS]);
-    let there = lab.ask(0, "GET {b}1");
-    assert_eq!(there.error(), Some("MOVED 3300 10.0.0.2:7000"));
+    let reply = lab.ask(0, "GET {b}1");
+    assert_eq!(reply.error(), Some("MOVED 3300 10.0.0.2:7000"));
     for (node, operation) in [(0, "migrate"), (1, "import")] {
         assert_eq!(states(&mut lab, node), ["completed"]);
         assert_eq!(fields(&mut lab, node, "operation"), [operation]);
@@ -127,7 +127,7 @@ fn a_slot_stays_with_the_source_if_the_destination_dies() {
 }
 
 #[test]
-fn the_successor_of_a_source_that_dies_hands_the_slot_over() {
+fn import_retries_from_promoted_replica() {
     let mut lab = slow();
     lab.kill(0);
     lab.run(12_000);
@@ -163,23 +163,23 @@ fn a_task_that_is_cancelled_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_source_goes_on_if_the_destination_does_not_take_the_slots_in_time() {
+fn source_unpauses_if_handoff_times_out() {
     let mut lab = slow();
     lab.run(200);
     lab.cut.extend([(0, 1), (1, 0)]);
     let main = lab.node(0).slot_migration.task.as_ref().and_then(|task| task.main).expect("the task should have a link");
     lab.act(0, |node, ctx| node.destination_applied(ctx, main, 0));
-    lab.forget_records();
+    lab.clear_records();
     lab.run(9_900);
-    assert!(lab.node(0).clients.hands_over, "writes should be paused");
+    assert!(lab.node(0).clients.paused_for_migration, "writes should be paused");
     lab.run(300);
-    assert!(!lab.node(0).clients.hands_over);
+    assert!(!lab.node(0).clients.paused_for_migration);
     let error = &fields(&mut lab, 0, "last_error")[0];
     assert!(error.starts_with("Write pause timeout during slot handoff"), "{error}");
 }
 
 #[test]
-fn what_cannot_be_imported_is_refused() {
+fn invalid_import_is_rejected() {
     let mut lab = cluster("redis-8.10");
     let arity = "ERR wrong number of arguments for 'cluster|migration' command";
     for (node, words, error) in [
@@ -196,8 +196,8 @@ fn what_cannot_be_imported_is_refused() {
         (1, "STATUS ALL x", arity),
         (1, "STATUS ID", arity),
     ] {
-        let said = lab.ask(node, &format!("CLUSTER MIGRATION {words}"));
-        assert_eq!(said.error(), Some(error), "{words}");
+        let reply = lab.ask(node, &format!("CLUSTER MIGRATION {words}"));
+        assert_eq!(reply.error(), Some(error), "{words}");
     }
     lab.ask(1, &format!("CLUSTER SETSLOT 5 IMPORTING {}", id(0)));
     let open = "ERR all slot states must be STABLE to start a slot migration task.";
@@ -205,7 +205,7 @@ fn what_cannot_be_imported_is_refused() {
 }
 
 #[test]
-fn a_slot_in_a_task_is_not_moved_otherwise() {
+fn slot_in_task_rejects_other_migrations() {
     let mut lab = slow();
     let refused = lab.ask(0, "CLUSTER SETSLOT 3300 STABLE");
     let begins = "ERR Slot 3300 is currently in an active atomic slot migration.";
@@ -215,7 +215,7 @@ fn a_slot_in_a_task_is_not_moved_otherwise() {
 }
 
 #[test]
-fn a_task_ends_if_its_slots_or_members_are_changed_by_hand() {
+fn admin_commands_cancel_conflicting_task() {
     for (words, reason) in [
         ("CLUSTER DELSLOTS 3300".to_owned(), "slots configuration updated"),
         (format!("CLUSTER FORGET {}", id(1)), "node deleted"),

@@ -1,7 +1,7 @@
 //! Sweep results as a table, CSV, JSON or an SVG plot. The formats are documented in `docs/cli.md`.
 
 #[cfg(feature = "plots")]
-mod picture;
+mod plot;
 mod varied;
 
 use std::io::{self, Write};
@@ -55,7 +55,7 @@ impl SweepReport<'_> {
     /// Writes an SVG plot of each measure's cumulative distribution.
     #[cfg(feature = "plots")]
     pub fn svg(&self, out: &mut dyn Write) -> io::Result<()> {
-        picture::svg(self.title, &[(String::new(), self.results)], out)
+        plot::svg(self.title, &[(String::new(), self.results)], out)
     }
 
     fn failures(&self, out: &mut dyn Write) -> io::Result<()> {
@@ -117,7 +117,7 @@ fn row(
     let (all, unit) = (results.distribution(at), results.measures[at].unit());
     write!(out, "{name:width$}")?;
     for (_, per_cent) in STATISTICS {
-        let text = all.percentile(per_cent).map_or_else(|| "-".to_owned(), |it| shown(it, unit));
+        let text = all.percentile(per_cent).map_or_else(|| "-".to_owned(), |it| format_value(it, unit));
         write!(out, " {text:>9}")?;
     }
     match (all.count(), results.runs.len()) {
@@ -282,7 +282,7 @@ fn listed(seeds: &[Seed]) -> String {
 
 /// Formats a value for the table. Times are in seconds with three decimals, since the protocol's
 /// resolution is a millisecond.
-fn shown(value: Span, unit: Unit) -> String {
+fn format_value(value: Span, unit: Unit) -> String {
     let value = value.as_micros();
     match unit {
         Unit::Time => format!("{}.{:03}", value / 1_000_000, value / 1_000 % 1_000),

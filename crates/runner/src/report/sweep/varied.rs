@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 #[cfg(feature = "plots")]
-use crate::report::sweep::picture;
+use crate::report::sweep::plot;
 use crate::report::sweep::{SweepLineKind, csv_rows, head, json_lines, line, row, runs_of, units};
 use crate::sweep::{Results, Seeds};
 use sim_scenario::visible::Visible;
@@ -83,6 +83,6 @@ impl VariedReport<'_> {
             "" => self.key.to_owned(),
             title => format!("{title}: {}", self.key),
         };
-        picture::svg(&title, &curves.collect::<Vec<_>>(), out)
+        plot::svg(&title, &curves.collect::<Vec<_>>(), out)
     }
 }

@@ -3,7 +3,7 @@
 use anstyle::{AnsiColor, Style};
 
 use crate::report::width::Width;
-use crate::story::timeline::{Activity, Cell, Line, Shard, Sign, Timeline};
+use crate::story::timeline::{Activity, Cell, Line, Shard, NodeSymbol, Timeline};
 use sim_engine::network::NodeNo;
 
 /// The maximum number of nodes that get their own column.
@@ -23,13 +23,13 @@ pub(super) struct TimelineColumn {
 
 /// Returns as many columns as fit in `room` while leaving space for the descriptions.
 pub(super) fn columns(timeline: &Timeline, lines: &[&Line], room: Width) -> Vec<TimelineColumn> {
-    let fits = |columns: &Vec<TimelineColumn>| taken(columns) + TEXT_MIN <= room.columns();
+    let fits = |columns: &Vec<TimelineColumn>| total_width(columns) + TEXT_MIN <= room.columns();
     let mut fewer = (1..=SINGLE_MAX).rev().map(|single| with_single(single, timeline, lines));
     fewer.find(fits).unwrap_or_else(|| with_single(0, timeline, lines))
 }
 
 /// Returns the total width of the columns, including separators.
-pub(super) fn taken(columns: &[TimelineColumn]) -> usize {
+pub(super) fn total_width(columns: &[TimelineColumn]) -> usize {
     columns.iter().map(|column| column.width + 1).sum()
 }
 
@@ -83,10 +83,10 @@ impl TimelineColumn {
     /// significant cell, with a count unless all running nodes have it.
     pub(super) fn text(&self, line: &Line) -> (String, Style) {
         let cells = self.nodes.iter().filter_map(|node| line.cells.get(node.index()).copied());
-        let most = cells.clone().max().unwrap_or(Cell::Sign(Sign::Gone));
+        let most = cells.clone().max().unwrap_or(Cell::Sign(NodeSymbol::Gone));
         let is_alike = |cell: &Cell| text(*cell) == text(most);
         let count = cells.clone().filter(is_alike).count();
-        let all = cells.filter(|cell| *cell != Cell::Sign(Sign::Gone)).count();
+        let all = cells.filter(|cell| *cell != Cell::Sign(NodeSymbol::Gone)).count();
         let text = match count == all || all == 0 {
             true => text(most),
             false => format!("{count} {}", text(most)),
@@ -105,12 +105,12 @@ fn text(cell: Cell) -> String {
 /// Returns the style of a cell. Cells use background colours because coloured text is unreadable in
 /// some terminal themes. Colour never carries information on its own.
 fn style(cell: Cell) -> Style {
-    let fill = |text: AnsiColor, ground: AnsiColor| text.on(ground);
+    let fill = |text: AnsiColor, background: AnsiColor| text.on(background);
     match cell {
-        Cell::Sign(Sign::Suspects) | Cell::Word(Activity::Pfail | Activity::Reports(..)) => {
+        Cell::Sign(NodeSymbol::Suspects) | Cell::Word(Activity::Pfail | Activity::Reports(..)) => {
             fill(AnsiColor::Black, AnsiColor::Yellow)
         }
-        Cell::Sign(Sign::HasFailed) | Cell::Word(Activity::Fail) => {
+        Cell::Sign(NodeSymbol::HasFailed) | Cell::Word(Activity::Fail) => {
             fill(AnsiColor::BrightWhite, AnsiColor::Red)
         }
         Cell::Word(
@@ -121,7 +121,7 @@ fn style(cell: Cell) -> Style {
             | Activity::Wins
             | Activity::Lost,
         ) => fill(AnsiColor::BrightWhite, AnsiColor::Blue),
-        Cell::Sign(Sign::Refuses) | Cell::Word(Activity::Down) => Style::new().invert(),
+        Cell::Sign(NodeSymbol::Refuses) | Cell::Word(Activity::Down) => Style::new().invert(),
         _ => Style::new(),
     }
 }

@@ -9,7 +9,7 @@ use crate::report::json::VERSION;
 use crate::report::timeline::TimelineReport;
 use crate::report::write_json_line;
 use crate::story::Causes;
-use crate::story::timeline::{Cell, Sign};
+use crate::story::timeline::{Cell, NodeSymbol};
 
 #[derive(Serialize)]
 #[serde(tag = "type", rename_all = "kebab-case")]
@@ -49,13 +49,13 @@ struct OutageRecord {
 }
 
 /// Returns the JSON name of a node's status.
-fn word(sign: Sign) -> &'static str {
+fn word(sign: NodeSymbol) -> &'static str {
     match sign {
-        Sign::Gone => "gone",
-        Sign::Well => "well",
-        Sign::Suspects => "suspects",
-        Sign::HasFailed => "has-failed",
-        Sign::Refuses => "refuses",
+        NodeSymbol::Gone => "gone",
+        NodeSymbol::Well => "well",
+        NodeSymbol::Suspects => "suspects",
+        NodeSymbol::HasFailed => "has-failed",
+        NodeSymbol::Refuses => "refuses",
     }
 }
 
@@ -82,8 +82,8 @@ impl TimelineReport<'_> {
         };
         write_json_line(out, &first)?;
         let lines = self.lines();
-        let told: Vec<&[usize]> = lines.iter().map(|line| line.told.as_slice()).collect();
-        let links = Causes::of(self.story).links(&told);
+        let row_events: Vec<&[usize]> = lines.iter().map(|line| line.told.as_slice()).collect();
+        let links = Causes::of(self.story).links(&row_events);
         for (line, because) in lines.into_iter().zip(links) {
             let (mut does, mut believes) = (BTreeMap::new(), BTreeMap::new());
             for (node, cell) in plan.roster.all().zip(&line.cells) {

@@ -8,11 +8,11 @@ pub use svg::SVG_NODES_MAX;
 
 use std::io::{self, Write};
 
-use crate::report::timeline::columns::{TimelineColumn, columns, taken};
+use crate::report::timeline::columns::{TimelineColumn, columns, total_width};
 use crate::report::width::Width;
 use crate::story::Story;
-use crate::story::telling::{count, duration, slots, the_slots};
-use crate::story::timeline::{Cell, Line, Sign, SlotsOutage, Timeline};
+use crate::story::narration::{count, duration, slots, the_slots};
+use crate::story::timeline::{Cell, Line, NodeSymbol, SlotsOutage, Timeline};
 use sim_engine::workload;
 use sim_scenario::visible::Visible;
 use sim_store::slot::SLOTS;
@@ -23,12 +23,12 @@ const TIME: usize = 9;
 /// The width of the "slots served" column.
 const SHARE: usize = 6;
 /// Rows that are at least this far apart are separated by a blank line.
-const SILENCE: Span = Span::secs(10);
+const BLANK_LINE_GAP: Span = Span::secs(10);
 /// The maximum number of outages listed in the heading.
 const OUTAGES_MAX: usize = 3;
 /// Shorter outages are treated as negligible, because a master that is saving nodes.conf delays its
 /// replies too.
-const BLINK: Span = Span::millis(100);
+const NEGLIGIBLE_OUTAGE: Span = Span::millis(100);
 
 /// A printable timeline, optionally limited to a time range.
 #[derive(Debug)]
@@ -63,12 +63,12 @@ impl TimelineReport<'_> {
         if lines.is_empty() {
             return write!(out, "\n{}", width.paragraph(self.nothing()));
         }
-        let columns = columns(self.timeline, &lines, width.behind(TIME + SHARE));
+        let columns = columns(self.timeline, &lines, width.minus(TIME + SHARE));
         writeln!(out)?;
         print_head(out, &columns)?;
         let mut last: Option<Time> = None;
         for line in &lines {
-            if last.is_some_and(|last| line.at.since(last) >= SILENCE) {
+            if last.is_some_and(|last| line.at.since(last) >= BLANK_LINE_GAP) {
                 writeln!(out)?;
             }
             self.print_line(width, out, &columns, line)?;
@@ -76,7 +76,7 @@ impl TimelineReport<'_> {
         }
         write!(out, "{}", legend(width, &columns, &lines))?;
         let workloads = self.story.workloads.iter();
-        workloads.map(written).try_for_each(|text| write!(out, "{}", width.paragraph(&text)))
+        workloads.map(workload_summary).try_for_each(|text| write!(out, "{}", width.paragraph(&text)))
     }
 
     /// Returns the text above the table: title, availability summary and time origin.
@@ -90,7 +90,7 @@ impl TimelineReport<'_> {
         let (clock, seed) = (clock(header.start + Span(zero.0)), header.seed.0);
         let mut heading = format!(
             "{title}{}\nSeconds since {clock} UTC. Seed {seed}{}.",
-            self.verdict(),
+            self.availability_summary(),
             self.timeout()
         );
         if !names.shared.is_empty() {
@@ -107,10 +107,10 @@ impl TimelineReport<'_> {
     }
 
     /// Summarises which slots were unavailable, and for how long.
-    fn verdict(&self) -> String {
+    fn availability_summary(&self) -> String {
         let Timeline { outages, only_held, .. } = self.timeline;
         let mut out = sim_store::slot::SlotSet::default();
-        outages.iter().for_each(|outage| out.unite(&outage.slots));
+        outages.iter().for_each(|outage| out.union_with(&outage.slots));
         let is_all = out.len() == SLOTS;
         let one = |(at, outage): (usize, &SlotsOutage)| {
             let is_rest = is_all && at > 0 && at + 1 == outages.len();
@@ -124,7 +124,7 @@ impl TimelineReport<'_> {
                 let time = duration(first.time);
                 format!("Writes to {} were delayed for {time}; none were refused.", slots(&out))
             }
-            [first, ..] if first.time < BLINK && !first.lasts => {
+            [first, ..] if first.time < NEGLIGIBLE_OUTAGE && !first.lasts => {
                 format!("No slot was unavailable for more than {}.", duration(first.time))
             }
             some if some.len() <= OUTAGES_MAX => {
@@ -159,7 +159,7 @@ impl TimelineReport<'_> {
         let until = (line.until.since(line.at) >= Span::millis(10)).then_some(line.until);
         let until = until.map_or(String::new(), |until| format!(" (last at {})", seconds(until, zero)));
         let text = Visible(&format!("{}{until}", line.text)).to_string();
-        let room = width.behind(TIME + taken(columns) + SHARE);
+        let room = width.minus(TIME + total_width(columns) + SHARE);
         for (at, part) in room.lines(&text).into_iter().enumerate() {
             let first = at == 0;
             let time = if first { seconds(line.at, zero) } else { String::new() };
@@ -194,14 +194,14 @@ fn print_head(out: &mut dyn Write, columns: &[TimelineColumn]) -> io::Result<()>
 
 /// Returns the legend for the symbols that appear in `lines`, preceded by a blank line.
 fn legend(width: Width, columns: &[TimelineColumn], lines: &[&Line]) -> String {
-    let occurs = |sign: Sign| lines.iter().any(|line| line.cells.contains(&Cell::Sign(sign)));
+    let occurs = |sign: NodeSymbol| lines.iter().any(|line| line.cells.contains(&Cell::Sign(sign)));
     let has_replicas = columns.iter().any(|column| column.is_replica);
     let signs = [
         (has_replicas, "M master"),
         (has_replicas, "r its replica"),
-        (occurs(Sign::Suspects), "? flags a master as PFAIL"),
-        (occurs(Sign::HasFailed), "F has marked one as FAIL"),
-        (occurs(Sign::Refuses), "! refuses clients (state fail)"),
+        (occurs(NodeSymbol::Suspects), "? flags a master as PFAIL"),
+        (occurs(NodeSymbol::HasFailed), "F has marked one as FAIL"),
+        (occurs(NodeSymbol::Refuses), "! refuses clients (state fail)"),
     ];
     let signs: Vec<&str> =
         signs.into_iter().filter_map(|(occurs, text)| occurs.then_some(text)).collect();
@@ -216,7 +216,7 @@ fn legend(width: Width, columns: &[TimelineColumn], lines: &[&Line]) -> String {
 }
 
 /// Summarises the outcome of a workload's writes.
-fn written(clients: &workload::Summary) -> String {
+fn workload_summary(clients: &workload::Summary) -> String {
     let refused: u64 = clients.refused.values().sum();
     let longest = clients.outages.iter().map(|outage| outage.to.since(outage.from)).max();
     let silence = longest.map_or(String::new(), |it| format!(" Longest write outage: {}.", duration(it)));
@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_share_is_all_only_if_it_is_all() {
+    fn share_never_rounds_to_0_or_100() {
         assert_eq!([SLOTS, SLOTS - 1, 10_923, 1, 0].map(share), ["100%", "99%", "67%", "1%", "0%"]);
     }
 }

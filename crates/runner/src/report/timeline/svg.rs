@@ -7,8 +7,8 @@ use std::io::{self, Write};
 use crate::report::timeline::{TimelineReport, seconds};
 use crate::report::width::Width;
 use crate::report::xml::Escaped;
-use crate::story::playback::{Doubt, ElectionBid, Playback, ShardService};
-use crate::story::telling::{Names, the_slots};
+use crate::story::playback::{PeerHealth, ElectionProgress, Playback, ShardService};
+use crate::story::narration::{Names, the_slots};
 use crate::story::timeline::Shard;
 use crate::story::{Moment, moments};
 use sim_engine::network::NodeNo;
@@ -242,27 +242,27 @@ fn shard_state(service: ShardService) -> LaneState {
 }
 
 fn node_state(playback: &Playback<'_>, node: NodeNo, names: &Names) -> LaneState {
-    if let Some(how) = playback.gone(node) {
+    if let Some(how) = playback.down_reason(node) {
         return (Fill::DOWN, how.to_owned(), "down");
     }
     match playback.candidacy(node) {
-        Some(ElectionBid::Waits(_)) => {
+        Some(ElectionProgress::Waits(_)) => {
             return (Fill::ELECTION, "election delay".to_owned(), "election");
         }
-        Some(ElectionBid::Asks { .. }) => {
+        Some(ElectionProgress::Asks { .. }) => {
             return (Fill::ELECTION, "requests votes".to_owned(), "election");
         }
         None => {}
     }
     let role = if playback.node(node).role() == NodeRole::Master { "master" } else { "replica" };
-    let doubts = playback.doubts(node);
-    let Some(&worst) = doubts.values().max() else { return (Fill::OK, role.to_owned(), "") };
-    let peers = doubts.iter().filter(|(_, doubt)| **doubt == worst).map(|(peer, _)| *peer);
+    let failure_flags = playback.unhealthy_peers(node);
+    let Some(&worst) = failure_flags.values().max() else { return (Fill::OK, role.to_owned(), "") };
+    let peers = failure_flags.iter().filter(|(_, failure_flag)| **failure_flag == worst).map(|(peer, _)| *peer);
     let peers = names.list(&peers.collect::<Vec<_>>());
     match worst {
-        Doubt::Silent => (Fill::SILENT, format!("{role}, no pong from {peers}"), role),
-        Doubt::Suspected => (Fill::PFAIL, format!("{role}, sees {peers} PFAIL"), "sees PFAIL"),
-        Doubt::Failed => (Fill::FAIL, format!("{role}, sees {peers} FAIL"), "sees FAIL"),
+        PeerHealth::Silent => (Fill::SILENT, format!("{role}, no pong from {peers}"), role),
+        PeerHealth::Suspected => (Fill::PFAIL, format!("{role}, sees {peers} PFAIL"), "sees PFAIL"),
+        PeerHealth::Failed => (Fill::FAIL, format!("{role}, sees {peers} FAIL"), "sees FAIL"),
     }
 }
 

@@ -2,15 +2,15 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{ClusterView, InquiryResult, Observed, ScriptState, WaitGoal};
-use crate::runner::record::What;
+use crate::runner::record::RecordEvent;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Figure, Summary, Transport};
-use sim_engine::world::schedule::{Ground, Turns};
-use sim_engine::world::traps::MessageFilter;
+use sim_engine::world::schedule::{NetworkBaseline, FaultPattern};
+use sim_engine::world::interception::MessageFilter;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
-use sim_scenario::files::DocumentFile;
-use sim_scenario::inquiry::Inquiry;
+use sim_scenario::files::NodeFile;
+use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{RedisCli, Step};
 use sim_store::time::Time;
@@ -44,9 +44,9 @@ pub trait Backend<'p> {
     fn script(&self) -> &ScriptState;
     fn script_mut(&mut self) -> &mut ScriptState;
     /// Reports an event of the run.
-    fn emit(&mut self, what: What) -> RunResult;
+    fn emit(&mut self, what: RecordEvent) -> RunResult;
     /// Reports the action of a timer, which can fire in the middle of a program's line of output.
-    fn emit_from_timer(&mut self, what: What) -> RunResult {
+    fn emit_from_timer(&mut self, what: RecordEvent) -> RunResult {
         self.emit(what)
     }
     /// Notifies the backend of the script's progress.
@@ -72,7 +72,7 @@ pub trait Backend<'p> {
     /// Returns the current state of the nodes.
     fn view(&self) -> Box<dyn ClusterView + '_>;
     /// Returns the text of a node's file, if it exists.
-    fn file(&self, node: NodeNo, file: DocumentFile) -> Option<String>;
+    fn file(&self, node: NodeNo, file: NodeFile) -> Option<String>;
     /// Returns the last line that a node has logged.
     fn last_log_line(&self, node: NodeNo) -> String;
     /// Executes `log NODES`.
@@ -89,8 +89,8 @@ pub trait Backend<'p> {
     }
 
     /// Returns the current time and the paths that are cut.
-    fn ground(&self) -> Ground {
-        Ground::on(self.view().paths(), self.plan().nodes.len(), self.now())
+    fn network_state(&self) -> NetworkBaseline {
+        NetworkBaseline::on(self.view().paths(), self.plan().nodes.len(), self.now())
     }
     /// Applies a fault without waiting for its effect.
     fn apply(&mut self, fault: &Fault) -> Result<(), FaultError>;
@@ -103,7 +103,7 @@ pub trait Backend<'p> {
     }
     /// Schedules the faults of a pattern. The pattern separates nodes that have different values in
     /// `group_of`.
-    fn follow(&mut self, turns: Turns, group_of: Vec<usize>);
+    fn schedule_pattern(&mut self, schedule: FaultPattern, group_of: Vec<usize>);
     /// Starts a node as soon as its current process has exited.
     fn start_when_down(&mut self, node: NodeNo);
     /// Begins a step that needs control of a node's machine: `reboot`, `restart … at` or `upgrade`.
@@ -124,7 +124,7 @@ pub trait Backend<'p> {
     /// addresses.
     fn transport(&mut self) -> &mut dyn Transport;
     /// Executes a read-only inquiry, without affecting the run if possible.
-    fn query(&mut self, inquiry: &Inquiry) -> RunResult<InquiryResult>;
+    fn query(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult>;
 
     /// Returns the output of `redis-server --version`.
     fn server_version(&self) -> String;

@@ -13,16 +13,16 @@ use sim_store::slot::Slot;
 use sim_store::time::{EventId, Span, Time};
 
 /// The delay before a retry.
-const PATIENCE: Span = Span::millis(100);
+const RETRY_DELAY: Span = Span::millis(100);
 /// The maximum number of redirections and retries per command.
-const TRIES: u32 = 100;
+const MAX_ATTEMPTS: u32 = 100;
 
 /// A client that executes one command at a time.
 #[derive(Debug)]
-pub(crate) struct TypingClient {
+pub(crate) struct StepClient {
     /// The address of the seed node.
-    home: SocketAddr,
-    follows: bool,
+    seed_address: SocketAddr,
+    follows_redirects: bool,
     connections: BTreeMap<SocketAddr, ClientNo>,
     owners: BTreeMap<Slot, SocketAddr>,
     call: Option<PendingCommand>,
@@ -35,19 +35,19 @@ struct PendingCommand {
     to: SocketAddr,
     asking: bool,
     tries: u32,
-    stage: TypingStage,
+    stage: StepClientStage,
     /// The event that caused the next retry, for causal tracing.
     reason: EventId,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum TypingStage {
+enum StepClientStage {
     Connecting(ClientNo),
     /// ASKING and the command were both sent, and the reply to ASKING is pending.
     Asking(ClientNo),
     Waiting(ClientNo),
     /// Waiting to retry at the given time.
-    Resting(Time),
+    Backoff(Time),
 }
 
 /// The reason why a command got no reply.
@@ -59,11 +59,11 @@ pub(crate) enum NoReply {
     Lost,
 }
 
-impl TypingClient {
-    pub(crate) fn new(home: SocketAddr, follows: bool) -> TypingClient {
-        TypingClient {
-            home,
-            follows,
+impl StepClient {
+    pub(crate) fn new(home: SocketAddr, follows: bool) -> StepClient {
+        StepClient {
+            seed_address: home,
+            follows_redirects: follows,
             connections: BTreeMap::new(),
             owners: BTreeMap::new(),
             call: None,
@@ -74,18 +74,18 @@ impl TypingClient {
     /// redirection.
     pub(crate) fn begin(&mut self, net: &mut dyn Transport, command: Args) {
         let slot = command.get(1).map(|key| Slot::of_key(key));
-        let known = slot.filter(|_| self.follows).and_then(|slot| self.owners.get(&slot));
-        let to = known.copied().unwrap_or(self.home);
-        let stage = TypingStage::Resting(net.now());
+        let known = slot.filter(|_| self.follows_redirects).and_then(|slot| self.owners.get(&slot));
+        let to = known.copied().unwrap_or(self.seed_address);
+        let stage = StepClientStage::Backoff(net.now());
         let reason = net.reason();
         self.call = Some(PendingCommand { command, to, asking: false, tries: 0, stage, reason });
-        self.go(net);
+        self.send_or_connect(net);
     }
 
     /// Returns the time of the pending retry, if any.
     pub(crate) fn wakes_at(&self) -> Option<Time> {
         match self.call.as_ref()?.stage {
-            TypingStage::Resting(until) => Some(until),
+            StepClientStage::Backoff(until) => Some(until),
             _ => None,
         }
     }
@@ -95,16 +95,16 @@ impl TypingClient {
         loop {
             let stage = self.call.as_ref()?.stage;
             match stage {
-                TypingStage::Resting(until) if net.now() < until => return None,
-                TypingStage::Resting(_) => {
+                StepClientStage::Backoff(until) if net.now() < until => return None,
+                StepClientStage::Backoff(_) => {
                     net.react_to(self.call.as_ref()?.reason);
-                    self.go(net);
+                    self.send_or_connect(net);
                 }
-                TypingStage::Connecting(client) => match net.take(client)? {
+                StepClientStage::Connecting(client) => match net.take(client)? {
                     ClientEvent::Connected => {
                         let call = self.call.as_ref()?;
                         self.connections.insert(call.to, client);
-                        self.go(net);
+                        self.send_or_connect(net);
                     }
                     _ => {
                         if let Some(end) = self.refused(net) {
@@ -112,13 +112,13 @@ impl TypingClient {
                         }
                     }
                 },
-                TypingStage::Asking(client) => match net.take(client)? {
+                StepClientStage::Asking(client) => match net.take(client)? {
                     ClientEvent::Reply(_) => {
-                        self.call.as_mut()?.stage = TypingStage::Waiting(client)
+                        self.call.as_mut()?.stage = StepClientStage::Waiting(client)
                     }
                     _ => return self.lost(),
                 },
-                TypingStage::Waiting(client) => match net.take(client)? {
+                StepClientStage::Waiting(client) => match net.take(client)? {
                     ClientEvent::Reply(reply) => {
                         if !self.redirected(net, &reply) {
                             return self.end(Ok(reply));
@@ -134,7 +134,7 @@ impl TypingClient {
         for client in std::mem::take(&mut self.connections).into_values() {
             net.close(client);
         }
-        if let Some(PendingCommand { stage: TypingStage::Connecting(client), .. }) =
+        if let Some(PendingCommand { stage: StepClientStage::Connecting(client), .. }) =
             self.call.take()
         {
             net.close(client);
@@ -147,17 +147,17 @@ impl TypingClient {
     }
 
     /// Sends the command, connecting first if necessary.
-    fn go(&mut self, net: &mut dyn Transport) {
+    fn send_or_connect(&mut self, net: &mut dyn Transport) {
         let Some(call) = &mut self.call else { return };
         call.stage = match self.connections.get(&call.to) {
-            None => TypingStage::Connecting(net.connect(call.to)),
+            None => StepClientStage::Connecting(net.connect(call.to)),
             Some(&client) => {
                 let asking = std::mem::take(&mut call.asking);
                 if asking {
                     net.send(client, args(["ASKING"]).into());
                 }
                 net.send(client, call.command.clone().into());
-                if asking { TypingStage::Asking(client) } else { TypingStage::Waiting(client) }
+                if asking { StepClientStage::Asking(client) } else { StepClientStage::Waiting(client) }
             }
         };
     }
@@ -166,40 +166,40 @@ impl TypingClient {
     /// owner. Returns an error if the client gives up.
     fn refused(&mut self, net: &dyn Transport) -> Option<NoReply> {
         let call = self.call.as_mut()?;
-        let gone = call.to;
-        self.owners.retain(|_, owner| *owner != gone);
+        let closed = call.to;
+        self.owners.retain(|_, owner| *owner != closed);
         call.tries += 1;
-        if !self.follows || gone == self.home || call.tries > TRIES {
+        if !self.follows_redirects || closed == self.seed_address || call.tries > MAX_ATTEMPTS {
             return Some(NoReply::Refused);
         }
         call.reason = net.reason();
-        call.to = self.home;
+        call.to = self.seed_address;
         call.asking = false;
-        call.stage = TypingStage::Resting(net.now() + PATIENCE);
+        call.stage = StepClientStage::Backoff(net.now() + RETRY_DELAY);
         None
     }
 
     fn lost(&mut self) -> Option<Result<Reply, NoReply>> {
-        let gone = self.call.as_ref()?.to;
-        self.connections.remove(&gone);
-        self.owners.retain(|_, owner| *owner != gone);
+        let closed = self.call.as_ref()?.to;
+        self.connections.remove(&closed);
+        self.owners.retain(|_, owner| *owner != closed);
         self.end(Err(NoReply::Lost))
     }
 
     /// Handles MOVED, ASK and TRYAGAIN. Returns true if the command is being retried.
     fn redirected(&mut self, net: &mut dyn Transport, reply: &Reply) -> bool {
         let (Some(text), Some(call)) = (reply.error(), &mut self.call) else { return false };
-        if !self.follows || call.tries >= TRIES {
+        if !self.follows_redirects || call.tries >= MAX_ATTEMPTS {
             return false;
         }
         let mut words = text.split(' ');
         let (code, slot, address) = (words.next(), words.next(), words.next());
-        let place = || {
+        let redirect_target = || {
             let slot = slot.and_then(|slot| slot.parse().ok()).and_then(Slot::new)?;
             let (ip, port) = address?.rsplit_once(':')?;
             Some((slot, SocketAddr::new(ip.parse::<IpAddr>().ok()?, port.parse().ok()?)))
         };
-        match (code, place()) {
+        match (code, redirect_target()) {
             (Some("MOVED"), Some((slot, owner))) => {
                 self.owners.insert(slot, owner);
                 call.to = owner;
@@ -211,13 +211,13 @@ impl TypingClient {
             (Some("TRYAGAIN"), _) => {
                 call.tries += 1;
                 call.reason = net.reason();
-                call.stage = TypingStage::Resting(net.now() + PATIENCE);
+                call.stage = StepClientStage::Backoff(net.now() + RETRY_DELAY);
                 return true;
             }
             _ => return false,
         }
         call.tries += 1;
-        self.go(net);
+        self.send_or_connect(net);
         true
     }
 }

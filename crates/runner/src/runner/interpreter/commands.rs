@@ -2,12 +2,12 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{Backend, ScriptEvent};
-use crate::runner::record::{Channel, Job, What};
+use crate::runner::record::{Channel, Job, RecordEvent};
 use sim_engine::admin::ExitCode;
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
-use sim_scenario::shell::{Ended, Filter};
-use sim_scenario::step::{Command, Document, Manner, ProcessAction, RedisCli};
+use sim_scenario::shell::{FilterOutput, Filter};
+use sim_scenario::step::{Command, ShownFile, CliRunMode, ProcessAction, RedisCli};
 
 impl dyn Backend<'_> + '_ {
     pub(super) fn command(&mut self, command: &Command, text: &str) -> RunResult {
@@ -22,14 +22,14 @@ impl dyn Backend<'_> + '_ {
         self.script_mut().output.clear();
         let line = match command {
             Command::RedisCli(cli) => match cli.manner {
-                Manner::Beside(node) => {
+                CliRunMode::Beside(node) => {
                     format!("{} # beside {}", cli.shown(), self.plan().name(node))
                 }
                 _ => cli.shown(),
             },
             _ => text.to_owned(),
         };
-        self.emit(What::Command(line))?;
+        self.emit(RecordEvent::Command(line))?;
         match command {
             Command::RedisCli(cli) => self.run_redis_cli(cli),
             Command::Version => self.print(Channel::Stdout, &self.server_version()),
@@ -44,7 +44,7 @@ impl dyn Backend<'_> + '_ {
 
     /// Fills in the target address for a step that is a bare Redis command.
     pub(super) fn connect_direct(&self, cli: &RedisCli) -> Option<RedisCli> {
-        let Manner::Direct(node) = cli.manner else { return None };
+        let CliRunMode::Direct(node) = cli.manner else { return None };
         let runs = |node: &NodeNo| self.status(*node) == ProcessStatus::Running;
         let roster = &self.plan().roster;
         let node = node.or_else(|| roster.members().chain(roster.all()).find(runs));
@@ -56,22 +56,22 @@ impl dyn Backend<'_> + '_ {
             return Ok(());
         }
         self.script_mut().output.push_str(text);
-        self.emit(What::Output(Job::Foreground, channel, text.to_owned()))
+        self.emit(RecordEvent::Output(Job::Foreground, channel, text.to_owned()))
     }
 
-    fn show_file(&mut self, document: &Document) -> RunResult {
+    fn show_file(&mut self, document: &ShownFile) -> RunResult {
         let text = self.file(document.node, document.file);
         if text.is_none() {
             let message = format!("cat: {}: No such file or directory\n", document.path);
             self.print(Channel::Stderr, &message)?;
         }
-        let first = Ended { output: text.unwrap_or_default().into_bytes(), code: ExitCode(0) };
-        let ended = put_through(&document.filters, first);
+        let first = FilterOutput { output: text.unwrap_or_default().into_bytes(), code: ExitCode(0) };
+        let ended = run_pipeline(&document.filters, first);
         self.print(Channel::Stdout, &String::from_utf8_lossy(&ended.output))
     }
 }
 
 /// Passes a program's output through a pipeline. The result has the exit code of the last filter.
-pub fn put_through(filters: &[Filter], first: Ended) -> Ended {
+pub fn run_pipeline(filters: &[Filter], first: FilterOutput) -> FilterOutput {
     filters.iter().fold(first, |input, filter| filter.run(&input.output))
 }

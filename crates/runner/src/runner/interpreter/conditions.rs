@@ -10,7 +10,7 @@ use crate::runner::interpreter::view::{ClusterView, KeyValue, PeerEntry, info_fi
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_node::wire::flags::Flags;
-use sim_scenario::condition::{Condition, Field, Operand, Sight, State};
+use sim_scenario::condition::{Condition, Field, Operand, PeerStatus, State};
 use sim_scenario::plan::Plan;
 
 /// A condition that is evaluated repeatedly.
@@ -21,7 +21,7 @@ pub(crate) struct WatchedCondition<'a> {
     output: &'a str,
     /// The node that failed the previous evaluation. Checking it first usually avoids scanning a
     /// large cluster.
-    suspect: NodeNo,
+    last_failed: NodeNo,
 }
 
 impl<'a> WatchedCondition<'a> {
@@ -30,7 +30,7 @@ impl<'a> WatchedCondition<'a> {
         condition: &'a Condition,
         output: &'a str,
     ) -> WatchedCondition<'a> {
-        WatchedCondition { plan, condition, output, suspect: NodeNo(0) }
+        WatchedCondition { plan, condition, output, last_failed: NodeNo(0) }
     }
 
     /// Returns true if the condition holds.
@@ -75,7 +75,7 @@ impl<'a> WatchedCondition<'a> {
             Condition::Knows(node, count) => {
                 view.known_nodes(*node).is_some_and(|known| known as u64 == *count)
             }
-            Condition::Sees(node, subject, sight) => sees(view, *node, *subject, *sight),
+            Condition::Sees(node, subject, status) => sees(view, *node, *subject, *status),
             Condition::Field(node, field, comparison, value) => {
                 view.info(*node).is_some_and(|info| {
                     let right = match value {
@@ -101,14 +101,14 @@ impl<'a> WatchedCondition<'a> {
     ) -> bool {
         let fails = |node: NodeNo| {
             view.is_up(node)
-                && view.state_ok(node).map_or_else(|| view.is_silent(node), |ok| !holds(node, ok))
+                && view.state_ok(node).map_or_else(|| view.is_unresponsive(node), |ok| !holds(node, ok))
         };
-        if fails(self.suspect) {
+        if fails(self.last_failed) {
             return false;
         }
         match self.plan.roster.members().find(|&node| fails(node)) {
             Some(node) => {
-                self.suspect = node;
+                self.last_failed = node;
                 false
             }
             None => self.plan.roster.members().any(|node| view.is_up(node)),
@@ -138,26 +138,26 @@ impl<'a> WatchedCondition<'a> {
     /// Returns a hint for a condition that does not hold.
     fn advice(&self, view: &dyn ClusterView, condition: &Condition) -> Option<String> {
         let reason = |node| DownReason::of(self.plan, view, node);
-        let says_fail = |node: &NodeNo| view.is_up(*node) && view.state_ok(*node) == Some(false);
+        let reports_fail = |node: &NodeNo| view.is_up(*node) && view.state_ok(*node) == Some(false);
         let is_alone = |node| view.known_nodes(node) == Some(1);
         match condition {
             Condition::Cluster(State::Ok) => {
-                let node = self.plan.roster.members().find(says_fail)?;
+                let node = self.plan.roster.members().find(reports_fail)?;
                 reason(node)?.hint(self.plan, view)
             }
             Condition::Knows(node, _) | Condition::Sees(node, ..) if is_alone(*node) => {
                 DownReason::Alone.hint(self.plan, view)
             }
-            Condition::State(node, State::Ok) if says_fail(node) => {
+            Condition::State(node, State::Ok) if reports_fail(node) => {
                 reason(*node)?.hint(self.plan, view)
             }
-            Condition::Sees(node, subject, Sight::Pfail | Sight::Fail) if node == subject => {
+            Condition::Sees(node, subject, PeerStatus::Pfail | PeerStatus::Fail) if node == subject => {
                 let name = self.plan.name(*node);
                 Some(format!(
                     "a node never flags itself; `{name} is fail` checks only the other nodes"
                 ))
             }
-            Condition::Sees(node, subject, Sight::Master)
+            Condition::Sees(node, subject, PeerStatus::Master)
                 if node == subject && view.is_up(*node) =>
             {
                 let name = self.plan.name(*node);
@@ -167,8 +167,8 @@ impl<'a> WatchedCondition<'a> {
                 ))
             }
             Condition::State(node, State::Fail)
-            | Condition::Sees(node, _, Sight::Pfail | Sight::Fail) => {
-                reasons::detection_takes(view, *node)
+            | Condition::Sees(node, _, PeerStatus::Pfail | PeerStatus::Fail) => {
+                reasons::detection_hint(view, *node)
             }
             Condition::Every(_) | Condition::Each(_) | Condition::All(_) => {
                 self.unmet(view, condition).and_then(|inner| self.advice(view, inner))
@@ -199,23 +199,23 @@ fn parts<'c>(
     of_nodes.map(|(_, part)| part).chain(others)
 }
 
-fn sees<V: ClusterView + ?Sized>(view: &V, node: NodeNo, subject: NodeNo, sight: Sight) -> bool {
+fn sees<V: ClusterView + ?Sized>(view: &V, node: NodeNo, subject: NodeNo, status: PeerStatus) -> bool {
     if view.state_ok(node).is_none() {
         return false;
     }
-    let matches = |peer: PeerEntry| match sight {
-        Sight::Unknown => true,
-        Sight::ReplicaOf(master) => {
+    let matches = |peer: PeerEntry| match status {
+        PeerStatus::Unknown => true,
+        PeerStatus::ReplicaOf(master) => {
             peer.flags.is_replica() && peer.master.is_some() && peer.master == view.id(master)
         }
-        _ => looks(&peer, sight),
+        _ => matches_sight(&peer, status),
     };
     // Fast path: a lookup by ID avoids an iterator in code that runs after every event.
     let is_found = match view.id(subject).and_then(|id| view.find(node, id)) {
         Some(peer) => matches(peer),
         None => entries_for(view, node, subject).any(matches),
     };
-    is_found != (sight == Sight::Unknown)
+    is_found != (status == PeerStatus::Unknown)
 }
 
 /// Returns the entries for `subject` in a node's table. Falls back to matching by address, because
@@ -244,17 +244,17 @@ pub(super) fn number(info: &str, field: &Field) -> u64 {
     info_field(info, &field.0).and_then(|value| value.parse().ok()).unwrap_or(0)
 }
 
-fn looks(&PeerEntry { flags, is_connected, .. }: &PeerEntry, sight: Sight) -> bool {
-    match sight {
-        Sight::Fail => flags.any(Flags::FAIL),
-        Sight::Pfail => flags.any(Flags::PFAIL),
-        Sight::Handshake => flags.any(Flags::HANDSHAKE),
-        Sight::Master => flags.is_master(),
-        Sight::Replica | Sight::ReplicaOf(_) => flags.is_replica(),
-        Sight::Connected => is_connected,
-        Sight::Disconnected => !is_connected,
-        Sight::Ok => !flags.is_failing() && !flags.any(Flags::HANDSHAKE | Flags::NOADDR),
-        Sight::Unknown => false,
+fn matches_sight(&PeerEntry { flags, is_connected, .. }: &PeerEntry, status: PeerStatus) -> bool {
+    match status {
+        PeerStatus::Fail => flags.any(Flags::FAIL),
+        PeerStatus::Pfail => flags.any(Flags::PFAIL),
+        PeerStatus::Handshake => flags.any(Flags::HANDSHAKE),
+        PeerStatus::Master => flags.is_master(),
+        PeerStatus::Replica | PeerStatus::ReplicaOf(_) => flags.is_replica(),
+        PeerStatus::Connected => is_connected,
+        PeerStatus::Disconnected => !is_connected,
+        PeerStatus::Ok => !flags.is_failing() && !flags.any(Flags::HANDSHAKE | Flags::NOADDR),
+        PeerStatus::Unknown => false,
     }
 }
 

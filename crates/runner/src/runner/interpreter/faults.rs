@@ -6,7 +6,7 @@ use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
-use sim_engine::world::schedule::{Flap, Turns, swizzle};
+use sim_engine::world::schedule::{Flap, FaultPattern, swizzle};
 use sim_scenario::step::Pattern;
 use sim_store::rng::Purpose;
 use sim_store::time::Time;
@@ -24,7 +24,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Injects the faults of a step, which are all of one kind.
-    pub(super) fn disturb(&mut self, faults: &[Fault]) -> RunResult {
+    pub(super) fn inject_checked(&mut self, faults: &[Fault]) -> RunResult {
         match self.no_effect(faults) {
             Some((message, label)) => self.script().impossible(message, label),
             None => self.inject(faults),
@@ -42,7 +42,7 @@ impl dyn Backend<'_> + '_ {
             _ => true,
         };
         Some(match faults {
-            [Fault::Partition(groups)] if self.ground().between(groups).is_empty() => CUTS_NOTHING,
+            [Fault::Partition(groups)] if self.network_state().between(groups).is_empty() => CUTS_NOTHING,
             [Fault::Cut(ways)] if ways.iter().all(is_cut) => CUTS_NOTHING,
             [Fault::Heal] if !paths.impaired().any(|(.., path)| path.cut) => {
                 ("this step has no effect", "nothing is cut")
@@ -60,28 +60,28 @@ impl dyn Backend<'_> + '_ {
     /// Schedules the partitions of a pattern and returns the time at which it ends. `step` is the
     /// step's number, which seeds random patterns.
     pub(super) fn start_pattern(&mut self, step: u64, pattern: &Pattern) -> RunResult<Time> {
-        let (ground, seed) = (self.ground(), self.script().seed);
-        let (group_of, turns, end) = match pattern {
+        let (network, seed) = (self.network_state(), self.script().seed);
+        let (group_of, schedule_opt, end) = match pattern {
             Pattern::Flap { groups, every, lasts } => {
-                let flap = Flap::new(&ground, groups, *every, *lasts);
-                (ground.group_of(groups), flap.ok().map(Turns::from), ground.begin + *lasts)
+                let flap = Flap::new(&network, groups, *every, *lasts);
+                (network.group_of(groups), flap.ok().map(FaultPattern::from), network.begin + *lasts)
             }
             Pattern::Swizzle { nodes, every } => {
                 let one_by_one: Vec<_> = nodes.iter().map(|&node| vec![node]).collect();
-                let schedule = swizzle(&ground, nodes, *every, &mut self.script_mut().choices);
-                let last = schedule.iter().next_back().map_or(ground.begin, |(at, _)| *at);
-                (ground.group_of(&one_by_one), Some(schedule.into()), last)
+                let schedule = swizzle(&network, nodes, *every, &mut self.script_mut().choices);
+                let last = schedule.iter().next_back().map_or(network.begin, |(at, _)| *at);
+                (network.group_of(&one_by_one), Some(schedule.into()), last)
             }
             Pattern::Random(partitions) => {
                 let subject = |node: NodeNo| step << 32 | u64::from(node.0);
-                let draws = |node| seed.small_stream(Purpose::Schedule, subject(node), 0);
-                let each_apart = (0..self.plan().nodes.len()).collect();
-                let storm = partitions.storm(&ground, draws);
-                (each_apart, storm.ok().map(Turns::from), partitions.until)
+                let stream_of = |node| seed.small_stream(Purpose::Schedule, subject(node), 0);
+                let singleton_groups = (0..self.plan().nodes.len()).collect();
+                let storm = partitions.generate(&network, stream_of);
+                (singleton_groups, storm.ok().map(FaultPattern::from), partitions.until)
             }
         };
-        match turns.filter(|turns| turns.due().is_some()) {
-            Some(turns) => self.follow(turns, group_of),
+        match schedule_opt.filter(|turns| turns.due().is_some()) {
+            Some(turns) => self.schedule_pattern(turns, group_of),
             None if matches!(pattern, Pattern::Random(_)) => {}
             None => return self.script().impossible(CUTS_NOTHING.0, CUTS_NOTHING.1),
         }

@@ -2,11 +2,11 @@
 //! commands.
 
 use crate::runner::RunResult;
-use crate::runner::interpreter::{Already, Backend, answers};
-use crate::runner::record::What;
+use crate::runner::interpreter::{Already, Backend, replies};
+use crate::runner::record::RecordEvent;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{ClientEvent, ClientNo};
-use sim_scenario::inquiry::Inquiry;
+use sim_scenario::inquiry::ClientQuery;
 use sim_store::resp::args;
 use sim_store::time::Span;
 
@@ -20,11 +20,11 @@ pub(super) struct Subscriber {
 impl dyn Backend<'_> + '_ {
     /// Executes a step such as `listen on 7000 7001 subscribe news`, after disconnecting any
     /// earlier listeners.
-    pub(super) fn listen(&mut self, inquiry: &Inquiry) {
+    pub(super) fn listen(&mut self, inquiry: &ClientQuery) {
         for listener in std::mem::take(&mut self.script_mut().listeners) {
             self.transport().close(listener.client);
         }
-        for node in self.asked(&inquiry.asked) {
+        for node in self.target_nodes(&inquiry.asked) {
             let net = self.transport();
             let client = net.connect(net.address(node));
             net.send(client, args(inquiry.command_at(0)).into());
@@ -33,7 +33,7 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Executes `wait until listeners heard TEXT`.
-    pub(super) fn wait_heard(&mut self, text: &str, within: Option<Span>) -> RunResult<Already> {
+    pub(super) fn wait_for_message(&mut self, text: &str, within: Option<Span>) -> RunResult<Already> {
         let (begin, deadline) = self.begin_wait(within);
         let mut missing = None;
         let outcome = self.advance_until(deadline, &mut |run| {
@@ -45,9 +45,9 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Executes `expect listeners heard TEXT`.
-    pub(super) fn expect_heard(&mut self, heard: &str, text: &str) -> RunResult {
-        match self.first_listener_without(heard) {
-            None => self.emit(What::Met(text.to_owned())),
+    pub(super) fn expect_message(&mut self, message: &str, text: &str) -> RunResult {
+        match self.first_listener_without(message) {
+            None => self.emit(RecordEvent::Met(text.to_owned())),
             Some(found) => self.script().unexpected("this expectation is not met", found),
         }
     }
@@ -58,7 +58,7 @@ impl dyn Backend<'_> + '_ {
         for listener in &mut listeners {
             while let Some(event) = self.transport().take(listener.client) {
                 if let ClientEvent::Reply(reply) = event {
-                    listener.received.push(answers::text(&reply).replace('\n', " "));
+                    listener.received.push(replies::text(&reply).replace('\n', " "));
                 }
             }
         }

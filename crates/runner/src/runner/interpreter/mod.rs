@@ -4,13 +4,13 @@
 //! interpreter reaches nodes only through a [`Backend`], so a scenario means the same in the
 //! simulator and on real servers.
 
-mod answers;
+mod replies;
 mod backend;
 mod client;
 mod commands;
 mod conditions;
 mod faults;
-mod inquiries;
+mod queries;
 mod listeners;
 mod names;
 mod processes;
@@ -26,24 +26,24 @@ mod tests;
 use std::collections::BTreeMap;
 
 pub use backend::{Backend, ScriptEvent};
-pub use commands::put_through;
+pub use commands::run_pipeline;
 pub(crate) use conditions::{WatchedCondition, status_word};
-pub use inquiries::InquiryResult;
+pub use queries::InquiryResult;
 pub use names::resolve;
 pub use reasons::Observed;
 pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
 pub use waits::WaitGoal;
 
-use crate::runner::record::{Ending, Took, What};
+use crate::runner::record::{Ending, StepDuration, RecordEvent};
 use crate::runner::{Halt, RunResult};
 use listeners::Subscriber;
 use sim_engine::network::NodeNo;
 use sim_engine::world::FaultError;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::source::Bytes;
+use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{ProcessAction, Step};
-use sim_scenario::template::Named;
+use sim_scenario::template::BoundValue;
 use sim_scenario::units::human;
 use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::time::{Span, Time};
@@ -56,7 +56,7 @@ type Already = Option<String>;
 pub struct ScriptState {
     pub seed: Seed,
     /// The byte range of the current step in the scenario file.
-    pub span: Bytes,
+    pub span: ByteSpan,
     /// The output of the last command.
     pub output: String,
     /// The latest time at which the run can end.
@@ -67,7 +67,7 @@ pub struct ScriptState {
     /// meanwhile.
     pub(crate) terminal_is_taken: bool,
     pub(crate) timers: Timers,
-    names: BTreeMap<String, Named>,
+    names: BTreeMap<String, BoundValue>,
     /// The random stream for selectors such as `any master`.
     choices: SmallStream,
     listeners: Vec<Subscriber>,
@@ -127,7 +127,7 @@ impl ScriptState {
         match result {
             Ok(()) => (Ending::Done, None),
             Err(Halt::Failed(ending, diagnostic)) => (ending, Some(diagnostic)),
-            Err(Halt::Unheard) => (Ending::Unheard, None),
+            Err(Halt::Cancelled) => (Ending::Unheard, None),
             Err(Halt::TimeUp) if self.stops_on_request() => (Ending::Stopped, None),
             Err(Halt::TimeUp) => (Ending::Limit, Some(self.limit_reached(plan))),
         }
@@ -167,7 +167,7 @@ impl dyn Backend<'_> + '_ {
             };
             self.notify(ScriptEvent::Left)?;
             self.skip_if_impossible(outcome, &step.text)?;
-            number += u64::from(!step.step.is_question());
+            number += u64::from(!step.step.is_assertion());
         }
         Ok(())
     }
@@ -183,7 +183,7 @@ impl dyn Backend<'_> + '_ {
         match outcome {
             Err(Halt::Failed(Ending::Impossible, why)) if !self.plan().strict => {
                 let already = Some(format!("skipped: {}", why.label));
-                self.emit(What::Step(text.to_owned(), Took { time: Span::ZERO, already }))
+                self.emit(RecordEvent::Step(text.to_owned(), StepDuration { time: Span::ZERO, already }))
             }
             other => other,
         }
@@ -215,14 +215,14 @@ impl dyn Backend<'_> + '_ {
                 self.script_mut().terminal_is_taken = false;
                 return outcome;
             }
-            Step::Note(text) => return self.emit(What::Note(text.clone())),
+            Step::Note(text) => return self.emit(RecordEvent::Note(text.clone())),
             Step::Ask => {
                 let Some(lesson) = &self.plan().lesson else { return Ok(()) };
-                return lesson.predict.lines().try_for_each(|line| self.emit(What::Note(line)));
+                return lesson.predict.lines().try_for_each(|line| self.emit(RecordEvent::Note(line)));
             }
             Step::Expect(condition) => return self.expect(condition, text),
             Step::ExpectReply(inquiry) => return self.expect_reply(inquiry, text),
-            Step::ExpectHeard(heard) => return self.expect_heard(heard, text),
+            Step::ExpectHeard(message) => return self.expect_message(message, text),
             Step::ExpectWorkload(name, question) => {
                 return self.expect_workload(name, *question, text);
             }
@@ -240,21 +240,21 @@ impl dyn Backend<'_> + '_ {
                 self.change_machine_and_wait(&step.step, step.lasts.is_some())?;
             }
             Step::Process(action, nodes) => self.process(*action, nodes)?,
-            Step::Disturb(faults) => self.disturb(faults)?,
+            Step::Disturb(faults) => self.inject_checked(faults)?,
             Step::Wait(range) => {
                 let mut stream = self.script().seed.stream(Purpose::Script, number, 0);
                 self.advance(begin + stream.span(range.low, range.high))?;
             }
             Step::WaitUntil(condition, within) => already = self.wait_until(condition, *within)?,
             Step::WaitReply(inquiry, within) => already = self.wait_reply(inquiry, *within)?,
-            Step::WaitHeard(heard, within) => already = self.wait_heard(heard, *within)?,
+            Step::WaitHeard(heard, within) => already = self.wait_for_message(heard, *within)?,
             Step::WaitForTool(within) => already = self.wait_for_background(*within)?,
             Step::Log(_) => {}
         }
         self.schedule_undo(step, undo);
         self.notify(ScriptEvent::Completed(step))?;
-        let took = Took { time: self.now().since(begin), already };
-        self.emit(What::Step(step.text.clone(), took))?;
+        let took = StepDuration { time: self.now().since(begin), already };
+        self.emit(RecordEvent::Step(step.text.clone(), took))?;
         match &step.step {
             Step::Log(nodes) => self.show_logs(nodes),
             _ => Ok(()),

@@ -5,36 +5,36 @@ use std::collections::BTreeMap;
 use crate::runner::RunResult;
 use crate::runner::interpreter::conditions::number;
 use crate::runner::interpreter::{Backend, ClusterView};
-use crate::runner::record::{Took, What};
+use crate::runner::record::{StepDuration, RecordEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{self, Command, Context, Entry, Nameable, Selector, Step};
-use sim_scenario::template::{self, Meaning, Named, TemplatePiece};
+use sim_scenario::step::{self, Command, Context, Entry, LetValue, Selector, Step};
+use sim_scenario::template::{self, PlaceholderValue, BoundValue, TemplatePiece};
 use sim_scenario::words::Line;
 use sim_store::id::NodeId;
 
 impl dyn Backend<'_> + '_ {
     /// Executes a step such as `let victim = any master` or `let epoch = cluster_my_epoch of 7000`.
-    pub(super) fn bind(&mut self, name: &str, what: &Nameable, text: &str) -> RunResult {
+    pub(super) fn bind(&mut self, name: &str, what: &LetValue, text: &str) -> RunResult {
         let (named, shown) = match what {
-            Nameable::Node(selector) => {
+            LetValue::Node(selector) => {
                 let node = self.one_of(*selector)?;
-                (Named::Node(node), self.plan().name(node))
+                (BoundValue::Node(node), self.plan().name(node))
             }
-            Nameable::Id(id) => (Named::Id(*id), id.to_string()),
-            Nameable::Number(node, field) => {
+            LetValue::Id(id) => (BoundValue::Id(*id), id.to_string()),
+            LetValue::Number(node, field) => {
                 let Some(info) = self.view().info(*node) else {
                     let label = format!("{} is not running", self.plan().name(*node));
                     return self.script().impossible("cannot read this value", label);
                 };
                 let number = number(&info, field);
-                (Named::Number(number), number.to_string())
+                (BoundValue::Number(number), number.to_string())
             }
         };
         self.script_mut().names.insert(name.to_owned(), named);
-        self.emit(What::Step(format!("{text}: {shown}"), Took::default()))
+        self.emit(RecordEvent::Step(format!("{text}: {shown}"), StepDuration::default()))
     }
 
     fn one_of(&mut self, selector: Selector) -> RunResult<NodeNo> {
@@ -87,17 +87,17 @@ fn select(plan: &Plan, view: &dyn ClusterView, selector: Selector) -> Vec<NodeNo
 pub fn resolve(
     plan: &Plan,
     planned: &PlannedStep,
-    names: &BTreeMap<String, Named>,
+    names: &BTreeMap<String, BoundValue>,
     locate: &dyn Fn(NodeNo) -> (Option<NodeId>, u16),
 ) -> Result<PlannedStep, Diagnostic> {
     let value = |braces: &str| {
-        Some(match template::meaning(braces, &plan.roster, |name| names.get(name).copied())? {
-            Meaning::Name(node) => plan.name(node),
-            Meaning::Id(node) => locate(node).0?.to_string(),
-            Meaning::Port(node) => locate(node).1.to_string(),
-            Meaning::Number(number) => number.to_string(),
-            Meaning::SavedId(id) => id.to_string(),
-            Meaning::Round => planned.round?.to_string(),
+        Some(match template::resolve(braces, &plan.roster, |name| names.get(name).copied())? {
+            PlaceholderValue::Name(node) => plan.name(node),
+            PlaceholderValue::Id(node) => locate(node).0?.to_string(),
+            PlaceholderValue::Port(node) => locate(node).1.to_string(),
+            PlaceholderValue::Number(number) => number.to_string(),
+            PlaceholderValue::SavedId(id) => id.to_string(),
+            PlaceholderValue::Round => planned.round?.to_string(),
         })
     };
     // Reject an ID that cannot be resolved. If it stayed as literal text, a check for its absence

@@ -52,7 +52,7 @@ pub(crate) enum DownReason {
     /// The number of slots without an owner.
     Unassigned(u16),
     /// The cause has cleared, but the master is still waiting out its rejoin delay.
-    Soon,
+    RejoinDelay,
 }
 
 impl DownReason {
@@ -75,13 +75,13 @@ impl DownReason {
                 let names = failed.iter().map(|peer| name_of(plan, view, peer.id));
                 DownReason::Failed(names.collect(), slots)
             }
-            SLOTS => DownReason::Soon,
+            SLOTS => DownReason::RejoinDelay,
             assigned => DownReason::Unassigned(SLOTS - assigned),
         })
     }
 
     /// Describes the reason. `several` selects the plural form.
-    pub(crate) fn words(&self, several: bool) -> String {
+    pub(crate) fn describe(&self, several: bool) -> String {
         match self {
             DownReason::Alone if several => "they do not know each other".to_owned(),
             DownReason::Alone => "it knows no other node".to_owned(),
@@ -96,12 +96,12 @@ impl DownReason {
                 format!(
                     "{} {have} failed, and no other master has taken over {}",
                     names.join(", "),
-                    units::several(*slots as usize, "slot")
+                    units::plural(*slots as usize, "slot")
                 )
             }
             DownReason::Unassigned(1) => "1 slot is unassigned".to_owned(),
             DownReason::Unassigned(slots) => format!("{slots} slots are unassigned"),
-            DownReason::Soon => "a master waits briefly before it serves again".to_owned(),
+            DownReason::RejoinDelay => "a master waits briefly before it serves again".to_owned(),
         }
     }
 
@@ -124,7 +124,7 @@ impl DownReason {
                     true => is_cut.then(|| "the network is partitioned; `heal` restores it".to_owned()),
                 }
             }
-            DownReason::Soon => None,
+            DownReason::RejoinDelay => None,
         }
     }
 }
@@ -141,7 +141,7 @@ pub(crate) fn listed(names: &[String]) -> String {
 }
 
 /// Returns a hint on how long failure detection takes.
-pub(crate) fn detection_takes(view: &dyn ClusterView, node: NodeNo) -> Option<String> {
+pub(crate) fn detection_hint(view: &dyn ClusterView, node: NodeNo) -> Option<String> {
     let timeout = human(view.node_timeout(node)?);
     Some(format!("a node flags a peer as PFAIL only after cluster-node-timeout, which is {timeout}"))
 }
@@ -173,7 +173,7 @@ pub(crate) fn undetected(plan: &Plan, view: &dyn ClusterView) -> Option<String> 
 }
 
 /// Explains why nodes that were sent CLUSTER MEET cannot connect to each other.
-pub(crate) fn apart(plan: &Plan, view: &dyn ClusterView, nodes: &[NodeNo]) -> Option<String> {
+pub(crate) fn why_not_connected(plan: &Plan, view: &dyn ClusterView, nodes: &[NodeNo]) -> Option<String> {
     if let Some(node) = nodes.iter().find(|&&node| !view.is_up(node)) {
         return Some(format!("{} is not running", plan.name(*node)));
     }

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::*;
 use sim_engine::workload::{Summary, Transport};
-use sim_engine::world::schedule::{Ground, Turns};
+use sim_engine::world::schedule::{NetworkBaseline, FaultPattern};
 use sim_engine::world::{Fault, ProcessStatus};
-use sim_scenario::files::DocumentFile;
-use sim_scenario::inquiry::Inquiry;
+use sim_scenario::files::NodeFile;
+use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::step::RedisCli;
 
 /// How long a process takes to exit after SIGTERM.
@@ -33,7 +33,7 @@ impl<'p> Backend<'p> for Fake<'p> {
     fn script_mut(&mut self) -> &mut ScriptState {
         &mut self.script
     }
-    fn emit(&mut self, _: What) -> RunResult {
+    fn emit(&mut self, _: RecordEvent) -> RunResult {
         Ok(())
     }
     fn now(&self) -> Time {
@@ -62,8 +62,8 @@ impl<'p> Backend<'p> for Fake<'p> {
         (self as &mut dyn Backend<'p>).advance_until(time, &mut |_| false).map(drop)
     }
 
-    fn ground(&self) -> Ground {
-        Ground { begin: self.now, nodes: 3, cut: BTreeSet::new() }
+    fn network_state(&self) -> NetworkBaseline {
+        NetworkBaseline { begin: self.now, nodes: 3, cut: BTreeSet::new() }
     }
 
     fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
@@ -92,13 +92,13 @@ impl<'p> Backend<'p> for Fake<'p> {
     fn view(&self) -> Box<dyn ClusterView + '_> {
         unreachable!()
     }
-    fn file(&self, _: NodeNo, _: DocumentFile) -> Option<String> {
+    fn file(&self, _: NodeNo, _: NodeFile) -> Option<String> {
         unreachable!()
     }
     fn last_log_line(&self, _: NodeNo) -> String {
         unreachable!()
     }
-    fn follow(&mut self, _: Turns, _: Vec<usize>) {
+    fn schedule_pattern(&mut self, _: FaultPattern, _: Vec<usize>) {
         unreachable!()
     }
     fn start_when_down(&mut self, _: NodeNo) {
@@ -107,7 +107,7 @@ impl<'p> Backend<'p> for Fake<'p> {
     fn transport(&mut self) -> &mut dyn Transport {
         unreachable!()
     }
-    fn query(&mut self, _: &Inquiry) -> RunResult<InquiryResult> {
+    fn query(&mut self, _: &ClientQuery) -> RunResult<InquiryResult> {
         unreachable!()
     }
     fn server_version(&self) -> String {
@@ -190,7 +190,7 @@ fn a_timer_does_not_wait_for_its_step() {
 }
 
 #[test]
-fn simultaneous_timers_fire_in_the_order_in_which_they_were_set_and_before_the_next_step() {
+fn simultaneous_timers_fire_in_order_before_the_next_step() {
     assert_applies(
         &[
             "after 2s kill 7002",
@@ -237,7 +237,7 @@ fn a_step_that_is_still_pending_at_the_end_fails() {
 }
 
 #[test]
-fn an_impossible_timer_fails_at_its_own_step_unless_the_script_is_lenient() {
+fn impossible_timer_fails_its_own_step_if_strict() {
     let steps = ["after 1s pause 7000", "kill 7000", "wait 5s"];
     let (_, end, failure) = run(true, &steps);
     assert_eq!((end, failure), (1_000, Some((Ending::Impossible, "step 0".to_owned()))));

@@ -8,10 +8,10 @@ use std::mem::replace;
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{Backend, ScriptEvent, ScriptState};
-use crate::runner::record::{Took, What};
+use crate::runner::record::{StepDuration, RecordEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
-use sim_engine::world::traps::Trap;
+use sim_engine::world::interception::Interception;
 use sim_engine::world::{Fault, ProcessStatus};
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{Command, ProcessAction, Step};
@@ -90,8 +90,8 @@ impl dyn Backend<'_> + '_ {
             }
             Step::RestartAt(node, _) => vec![Fault::Start(*node)],
             other => {
-                let ground = self.ground();
-                other.faults().iter().filter_map(|fault| fault.undone(&ground)).collect()
+                let network = self.network_state();
+                other.faults().iter().filter_map(|fault| fault.undone(&network)).collect()
             }
         }
     }
@@ -163,7 +163,7 @@ impl dyn Backend<'_> + '_ {
             Step::Process(action, nodes) => {
                 nodes.iter().try_for_each(|&node| self.signal(*action, node))?;
             }
-            Step::Disturb(faults) => self.disturb(faults)?,
+            Step::Disturb(faults) => self.inject_checked(faults)?,
             Step::Pattern(pattern) => {
                 self.start_pattern(number, pattern)?;
             }
@@ -171,15 +171,15 @@ impl dyn Backend<'_> + '_ {
             Step::Command(Command::RedisCli(cli)) => {
                 let connected = self.connect_direct(cli);
                 let text = connected.as_ref().map_or(&step.text, |cli| &cli.line);
-                self.emit_from_timer(What::Step(text.clone(), Took::default()))?;
+                self.emit_from_timer(RecordEvent::Step(text.clone(), StepDuration::default()))?;
                 return self.spawn_redis_cli(connected.as_ref().unwrap_or(cli));
             }
-            Step::Note(text) => return self.emit_from_timer(What::Note(text.clone())),
+            Step::Note(text) => return self.emit_from_timer(RecordEvent::Note(text.clone())),
             // The parser rejects `after` on all other steps.
             _ => {}
         }
         self.schedule_undo(step, undo);
-        self.emit_from_timer(What::Step(step.text.clone(), Took::default()))
+        self.emit_from_timer(RecordEvent::Step(step.text.clone(), StepDuration::default()))
     }
 
     fn undo(&mut self, step: &PlannedStep, faults: &[Fault]) -> RunResult {
@@ -193,11 +193,11 @@ impl dyn Backend<'_> + '_ {
             }
         }
         let held = step.step.faults().into_iter().filter_map(|fault| match fault {
-            Fault::Trap(filter, Trap::Hold) => Some(filter),
+            Fault::Trap(filter, Interception::Hold) => Some(filter),
             _ => None,
         });
         self.notify(ScriptEvent::Undone(&held.collect::<Vec<_>>()))?;
-        self.emit_from_timer(What::Step(format!("{}: over", step.text), Took::default()))
+        self.emit_from_timer(RecordEvent::Step(format!("{}: over", step.text), StepDuration::default()))
     }
 
     /// Fails if a step with `after` has not run by the end of the script. A pending `for` is

@@ -73,7 +73,7 @@ pub trait ClusterView {
     fn slot_ranges(&self, node: NodeNo) -> Vec<(Slot, Slot, NodeId)>;
 
     /// Returns true if a node's state is unknown because it does not reply.
-    fn is_silent(&self, _node: NodeNo) -> bool {
+    fn is_unresponsive(&self, _node: NodeNo) -> bool {
         false
     }
     /// Returns true if a node's process runs and takes part in the cluster.

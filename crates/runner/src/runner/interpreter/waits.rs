@@ -1,7 +1,7 @@
 //! The steps `wait until`, `wait for redis-cli` and `expect`.
 
 use crate::runner::interpreter::{Already, Backend, ClusterView, Observed, WatchedCondition};
-use crate::runner::record::{Ending, What};
+use crate::runner::record::{Ending, RecordEvent};
 use crate::runner::{Halt, RunResult};
 use sim_engine::stage::NEVER;
 use sim_scenario::condition::Condition;
@@ -72,7 +72,7 @@ impl dyn Backend<'_> + '_ {
     ) -> RunResult<Already> {
         let (plan, (begin, deadline)) = (self.plan(), self.begin_wait(within));
         let watch = |condition| WatchedCondition::new(plan, condition, "");
-        let failed = condition.past_suspicion();
+        let failed = condition.with_pfail_as_fail();
         let failed = failed.as_ref().filter(|failed| !watch(failed).holds(&*self.view()));
         let mut goal = WaitGoal { condition: watch(condition), failed: failed.map(watch) };
         let outcome = self.wait_for(&mut goal, deadline);
@@ -115,7 +115,7 @@ impl dyn Backend<'_> + '_ {
             return Err(self.unmet(watched.found(&*view)));
         }
         drop(view);
-        self.emit(What::Met(text.to_owned()))
+        self.emit(RecordEvent::Met(text.to_owned()))
     }
 
     /// Returns the failure of an expectation.

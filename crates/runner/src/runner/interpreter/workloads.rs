@@ -2,8 +2,8 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
-use crate::runner::record::{self, What};
-use sim_scenario::step::{WorkloadOperand, WorkloadQuestion};
+use crate::runner::record::{self, RecordEvent};
+use sim_scenario::step::{WorkloadOperand, WorkloadAssertion};
 
 impl dyn Backend<'_> + '_ {
     /// Executes `stop workload NAME`.
@@ -11,15 +11,15 @@ impl dyn Backend<'_> + '_ {
         let begin = self.now();
         self.stop_workload(name)?;
         let summary = if self.has_reader() { self.workload_summary(name)? } else { None };
-        self.emit(What::Step(text.to_owned(), self.now().since(begin).into()))?;
+        self.emit(RecordEvent::Step(text.to_owned(), self.now().since(begin).into()))?;
         let Some(summary) = summary else { return Ok(()) };
         for loss in &summary.losses {
             let cause = summary.events[loss.event].cause;
-            self.emit(What::Lost(Box::new((summary.name.clone(), loss.clone(), cause))))?;
+            self.emit(RecordEvent::Lost(Box::new((summary.name.clone(), loss.clone(), cause))))?;
         }
         let plan = self.plan();
         let nodes = plan.roster.all().map(|node| plan.name(node)).collect();
-        self.emit(What::Workload(Box::new(record::Outcome { summary, nodes })))
+        self.emit(RecordEvent::Workload(Box::new(record::Outcome { summary, nodes })))
     }
 
     /// Stops the workloads that the script has left running.
@@ -37,7 +37,7 @@ impl dyn Backend<'_> + '_ {
     pub(super) fn expect_workload(
         &mut self,
         name: &str,
-        WorkloadQuestion { figure, comparison, operand }: WorkloadQuestion,
+        WorkloadAssertion { figure, comparison, operand }: WorkloadAssertion,
         text: &str,
     ) -> RunResult {
         if !self.can_count(figure)
@@ -55,7 +55,7 @@ impl dyn Backend<'_> + '_ {
             }
         };
         if comparison.holds(found, other) {
-            return self.emit(What::Met(text.to_owned()));
+            return self.emit(RecordEvent::Met(text.to_owned()));
         }
         self.script().unexpected("this expectation is not met", label)
     }

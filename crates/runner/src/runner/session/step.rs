@@ -6,15 +6,15 @@
 
 use std::ops::ControlFlow;
 
-use crate::runner::record::{Ending, Record, Silence, Sink, What};
+use crate::runner::record::{Ending, Record, Silence, Sink, RecordEvent};
 use crate::runner::session::{
-    Actor, DoneStep, LiveSession, StepError, StepResult, USUAL_LIMIT, is_context,
+    Actor, DoneStep, LiveSession, StepError, StepResult, DEFAULT_LIMIT, is_context,
 };
-use crate::runner::{Halt, Options, Pacer, RunResult, Suspended, ask};
+use crate::runner::{Halt, Options, Pacer, RunResult, Suspended, query};
 use sim_engine::stage::Stage;
 use sim_engine::world::{Setup, World};
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::inquiry::Inquiry;
+use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
 use sim_scenario::units::human;
@@ -39,7 +39,7 @@ enum StepWork {
     /// The step drives the run itself.
     InPlace(Box<Suspended>),
     /// A read-only expectation is sent to a copy of the world, while the session keeps its run.
-    OnCopy(Box<(Inquiry, World)>),
+    OnCopy(Box<(ClientQuery, World)>),
 }
 
 /// A step that has ended or was cancelled.
@@ -82,14 +82,14 @@ impl RunningStep {
             StepWork::OnCopy(copy) => {
                 let (inquiry, world) = *copy;
                 // Use the same timeout for an unresponsive node as a replay would.
-                let (seed, deadline) = (plan.header.seed, Some(begin + USUAL_LIMIT));
-                let verdict = ask::in_copy(&plan, seed, &inquiry, world, deadline, Some(pacer))
+                let (seed, deadline) = (plan.header.seed, Some(begin + DEFAULT_LIMIT));
+                let verdict = query::in_copy(&plan, seed, &inquiry, world, deadline, Some(pacer))
                     .unwrap_or_else(|cause| Some(Err(cause.to_string())));
                 let unmet = |found| {
                     let why = Diagnostic::new("this expectation is not met", 0..0, found);
                     Halt::Failed(Ending::Unexpected, why)
                 };
-                (None, verdict.ok_or(Halt::Unheard).and_then(|verdict| verdict.map_err(unmet)))
+                (None, verdict.ok_or(Halt::Cancelled).and_then(|verdict| verdict.map_err(unmet)))
             }
         };
         let (step, output) = (step.step, printed.0);
@@ -128,7 +128,7 @@ impl LiveSession<'_> {
             line.push_str(&within);
             step.text.push_str(&within);
         }
-        self.take_turns(Actor::Step);
+        self.switch_actor(Actor::Step);
         self.plan = plan.clone();
         if step.has_names {
             let resolved =
@@ -137,7 +137,7 @@ impl LiveSession<'_> {
         }
         let begin = self.now();
         let work = match &step.step {
-            Step::ExpectReply(inquiry) if inquiry.only_asks() => {
+            Step::ExpectReply(inquiry) if inquiry.is_read_only() => {
                 StepWork::OnCopy(Box::new((inquiry.clone(), self.stage().world.clone())))
             }
             _ => StepWork::InPlace(Box::new(self.run.take().expect("no other step is running"))),
@@ -167,7 +167,7 @@ impl LiveSession<'_> {
     pub fn finish_step(&mut self, finished: FinishedStep) -> Result<StepResult, StepError> {
         let FinishedStep { line, step, begin, run, is_cancellable, output, outcome } = finished;
         let mut took = Span::ZERO;
-        self.is_cut_short = matches!(outcome, Err(Halt::Unheard)) && !is_cancellable;
+        self.is_cut_short = matches!(outcome, Err(Halt::Cancelled)) && !is_cancellable;
         if let Some(run) = run {
             took = run.stage.now().since(begin);
             self.run = Some(*run);
@@ -176,7 +176,7 @@ impl LiveSession<'_> {
         let outcome = outcome.map_err(StepError::from_halt);
         let is_unmet = outcome.as_ref().is_err_and(|error| error.is_unmet);
         if outcome.is_ok() || is_unmet || self.is_cut_short {
-            self.number += u64::from(!step.is_question());
+            self.number += u64::from(!step.is_assertion());
             self.done.push(DoneStep { at: begin, line, is_unmet });
             if is_context(&step) {
                 self.context = self.plan.clone();
@@ -203,7 +203,7 @@ impl StepError {
                 StepError::of(&why, matches!(ending, Ending::Unexpected | Ending::InVain))
             }
             Halt::TimeUp => StepError::invalid("the session reached its time limit"),
-            Halt::Unheard => StepError::invalid("the step was interrupted"),
+            Halt::Cancelled => StepError::invalid("the step was interrupted"),
         }
     }
 }
@@ -214,7 +214,7 @@ struct PrintedText(String);
 
 impl Sink for PrintedText {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
-        if let What::Output(_, _, text) = &record.what {
+        if let RecordEvent::Output(_, _, text) = &record.what {
             self.0.push_str(text);
         }
         ControlFlow::Continue(())

@@ -39,17 +39,17 @@ fn begin() -> LiveSession<'static> {
 }
 
 fn send(session: &mut LiveSession<'_>, client: u32, command: &str) {
-    session.act(client, ClientAct::Send(Arc::new(args(command.split(' ')))));
+    session.act(client, ClientAction::Send(Arc::new(args(command.split(' ')))));
 }
 
 fn connect(session: &mut LiveSession<'_>, port: u16) -> u32 {
     let client = session.new_client();
-    session.act(client, ClientAct::Connect(([127, 0, 0, 1], port).into(), Some(50_000)));
+    session.act(client, ClientAction::Connect(([127, 0, 0, 1], port).into(), Some(50_000)));
     client
 }
 
 fn replies(session: &mut LiveSession<'_>) -> Vec<ClientEvent> {
-    std::iter::from_fn(|| session.heard()).map(|(_, event)| event).collect()
+    std::iter::from_fn(|| session.take_client_event()).map(|(_, event)| event).collect()
 }
 
 #[test]
@@ -58,8 +58,8 @@ fn a_client_writes_and_a_step_kills_its_master() {
     let client = connect(&mut session, 7000);
     send(&mut session, client, "SET b 1");
     session.pass(session.now() + Span::millis(100));
-    let heard = replies(&mut session);
-    assert!(heard.contains(&ClientEvent::Reply(sim_store::resp::Reply::ok())), "{heard:?}");
+    let received = replies(&mut session);
+    assert!(received.contains(&ClientEvent::Reply(sim_store::resp::Reply::ok())), "{received:?}");
     assert!(session.step("kill 7000").is_ok());
     session.pass(session.now() + Span::millis(10));
     assert_eq!(replies(&mut session), [ClientEvent::Closed]);
@@ -69,7 +69,7 @@ fn a_client_writes_and_a_step_kills_its_master() {
 }
 
 #[test]
-fn a_step_that_is_wrong_or_not_met_says_so_and_the_session_goes_on() {
+fn session_continues_after_invalid_or_failed_step() {
     let mut session = begin();
     let wrong = session.step("explode").unwrap_err();
     assert!(!wrong.is_unmet && wrong.message.contains("unknown step"), "{wrong}");
@@ -83,7 +83,7 @@ fn a_step_that_is_wrong_or_not_met_says_so_and_the_session_goes_on() {
 }
 
 #[test]
-fn a_node_that_a_step_has_started_can_be_asked() {
+fn node_started_by_a_step_can_be_queried() {
     let text = format!("{CLUSTER}\n[[node]]\nport = 7206\n");
     let file = sim_scenario::parse("session", text.as_bytes(), &[]).unwrap();
     let mut session = LiveSession::begin(&file, &read).unwrap();
@@ -135,7 +135,7 @@ fn packet(kind: MessageType) -> Vec<u8> {
 }
 
 #[test]
-fn a_session_with_a_real_server_goes_the_same_from_its_recording() {
+fn session_with_real_server_replays_identically() {
     let text = format!("{CLUSTER}\n[[node]]\nport = 7100\nreal = true\n");
     let file = sim_scenario::parse("session", text.as_bytes(), &[]).unwrap();
     let mut session = LiveSession::begin(&file, &read).unwrap();
@@ -145,11 +145,11 @@ fn a_session_with_a_real_server_goes_the_same_from_its_recording() {
     let [from, to] = [7100, 17_001].map(|port| ([127, 0, 0, 1], port).into());
     for _ in 0..200 {
         session.pass(session.now() + Span::millis(20));
-        while let Some((link, event)) = session.heard_by_server() {
+        while let Some((link, event)) = session.take_server_event() {
             match event {
-                RemoteEvent::Dialled(_) => session.act_as_server(link, RemoteAct::Accept),
+                RemoteEvent::Dialled(_) => session.act_as_server(link, RemoteAction::Accept),
                 RemoteEvent::Said(_) => {
-                    session.act_as_server(link, RemoteAct::Say(packet(MessageType::Pong)));
+                    session.act_as_server(link, RemoteAction::Say(packet(MessageType::Pong)));
                 }
                 RemoteEvent::Closed => {}
             }
@@ -158,7 +158,7 @@ fn a_session_with_a_real_server_goes_the_same_from_its_recording() {
     assert_eq!(session.holds("7000 sees 7100 master"), Ok(true));
     assert_eq!(session.holds("7002 sees 7100 connected"), Ok(true), "learned through gossip");
     let link = session.connect_as_server(from, to);
-    session.act_as_server(link, RemoteAct::Say(packet(MessageType::Ping)));
+    session.act_as_server(link, RemoteAction::Say(packet(MessageType::Ping)));
     session.pass(session.now() + Span::secs(20));
     assert_eq!(session.holds("7000 sees 7100 fail"), Ok(true), "the server stopped replying");
     let text = session.scenario(true).unwrap();
@@ -255,41 +255,41 @@ fn the_limit_of_a_scenario_bounds_its_script_and_not_the_session() {
 }
 
 #[derive(Debug, Clone)]
-enum Deed {
+enum SessionAction {
     Connect(u16),
-    Say(u32, &'static str),
+    Send(u32, &'static str),
     Leave(u32),
     Step(&'static str),
     Pass(u64),
 }
 
-fn deeds() -> impl Strategy<Value = Deed> {
+fn actions() -> impl Strategy<Value = SessionAction> {
     const COMMANDS: &[&str] =
         &["SET b 1", "GET b", "INCR c", "CLUSTER NODES", "MULTI", "EXEC", "NONSENSE"];
     const STEPS: &[&str] =
         &["kill 7000 for 2s", "pause 7001 for 3s", "wait 1s", "partition 7000 | rest for 3s"];
     prop_oneof![
-        (7000..7006_u16).prop_map(Deed::Connect),
-        (1..5_u32, select(COMMANDS)).prop_map(|(client, words)| Deed::Say(client, words)),
-        (1..5_u32, select(COMMANDS)).prop_map(|(client, words)| Deed::Say(client, words)),
-        (1..5_u32).prop_map(Deed::Leave),
-        select(STEPS).prop_map(Deed::Step),
-        (0..2_000_000_u64).prop_map(Deed::Pass),
+        (7000..7006_u16).prop_map(SessionAction::Connect),
+        (1..5_u32, select(COMMANDS)).prop_map(|(client, words)| SessionAction::Send(client, words)),
+        (1..5_u32, select(COMMANDS)).prop_map(|(client, words)| SessionAction::Send(client, words)),
+        (1..5_u32).prop_map(SessionAction::Leave),
+        select(STEPS).prop_map(SessionAction::Step),
+        (0..2_000_000_u64).prop_map(SessionAction::Pass),
     ]
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
     #[test]
-    fn a_session_goes_the_same_from_its_recording(deeds in prop::collection::vec(deeds(), 0..20)) {
+    fn session_replays_identically(deeds in prop::collection::vec(actions(), 0..20)) {
         let mut session = begin();
-        for deed in deeds {
-            match deed {
-                Deed::Connect(port) => drop(connect(&mut session, port)),
-                Deed::Say(client, words) => send(&mut session, client, words),
-                Deed::Leave(client) => session.act(client, ClientAct::Close),
-                Deed::Step(line) => drop(session.step(line)),
-                Deed::Pass(micros) => session.pass(session.now() + Span(micros)),
+        for action in deeds {
+            match action {
+                SessionAction::Connect(port) => drop(connect(&mut session, port)),
+                SessionAction::Send(client, words) => send(&mut session, client, words),
+                SessionAction::Leave(client) => session.act(client, ClientAction::Close),
+                SessionAction::Step(line) => drop(session.step(line)),
+                SessionAction::Pass(micros) => session.pass(session.now() + Span(micros)),
             }
         }
         let text = session.scenario(true).unwrap();

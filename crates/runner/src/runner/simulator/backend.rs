@@ -3,19 +3,19 @@
 use crate::runner::interpreter::{
     Backend, ClusterView, InquiryResult, Observed, ScriptEvent, ScriptState, WaitGoal,
 };
-use crate::runner::record::What;
+use crate::runner::record::RecordEvent;
 use crate::runner::simulator::faults::Affected;
 use crate::runner::simulator::view::WorldView;
-use crate::runner::simulator::{Runner, ask};
+use crate::runner::simulator::{Runner, query};
 use crate::runner::{Halt, RunResult};
 use sim_engine::admin::tools::Status;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Summary, Transport};
-use sim_engine::world::schedule::Turns;
+use sim_engine::world::schedule::FaultPattern;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
-use sim_scenario::files::DocumentFile;
-use sim_scenario::inquiry::Inquiry;
+use sim_scenario::files::NodeFile;
+use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::{RedisCli, Step};
 use sim_store::time::Time;
@@ -33,11 +33,11 @@ impl<'a> Backend<'a> for Runner<'a> {
         &mut self.script
     }
 
-    fn emit(&mut self, what: What) -> RunResult {
+    fn emit(&mut self, what: RecordEvent) -> RunResult {
         self.record(what)
     }
 
-    fn emit_from_timer(&mut self, what: What) -> RunResult {
+    fn emit_from_timer(&mut self, what: RecordEvent) -> RunResult {
         self.record_between_lines(what)
     }
 
@@ -45,7 +45,7 @@ impl<'a> Backend<'a> for Runner<'a> {
         match event {
             ScriptEvent::Reached(index) => {
                 let ends_early = self.options.ends_at_rest || self.options.ends_despite_clients;
-                self.rest.is_allowed = ends_early && index >= self.rest.quiet_from;
+                self.early_end.is_allowed = ends_early && index >= self.early_end.quiet_from;
                 self.logs.borrow_mut().reach(index);
             }
             ScriptEvent::Starting => self.show_background()?,
@@ -85,14 +85,14 @@ impl<'a> Backend<'a> for Runner<'a> {
         Box::new(WorldView(&self.stage.world))
     }
 
-    fn file(&self, node: NodeNo, file: DocumentFile) -> Option<String> {
+    fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
         match file {
-            DocumentFile::Config => {
+            NodeFile::Config => {
                 let lines = self.stage.world.config_lines(node);
                 Some(lines.iter().map(|line| format!("{line}\n")).collect())
             }
-            DocumentFile::Nodes => self.stage.world.nodes_conf(node),
-            DocumentFile::Log => {
+            NodeFile::Nodes => self.stage.world.nodes_conf(node),
+            NodeFile::Log => {
                 let logs = self.logs.borrow();
                 let text: String = logs.all_of(node).map(|line| format!("{line}\n")).collect();
                 (!text.is_empty()).then_some(text)
@@ -124,9 +124,9 @@ impl<'a> Backend<'a> for Runner<'a> {
         self.inject_tracked(faults)
     }
 
-    fn follow(&mut self, turns: Turns, group_of: Vec<usize>) {
-        self.put_in_force(Affected::Between(group_of), false);
-        self.stage.follow(turns);
+    fn schedule_pattern(&mut self, pattern: FaultPattern, group_of: Vec<usize>) {
+        self.track_network_fault(Affected::Between(group_of), false);
+        self.stage.add_pattern(pattern);
     }
 
     fn start_when_down(&mut self, node: NodeNo) {
@@ -160,10 +160,10 @@ impl<'a> Backend<'a> for Runner<'a> {
         &mut self.stage.world
     }
 
-    fn query(&mut self, inquiry: &Inquiry) -> RunResult<InquiryResult> {
-        ask::in_copy(self.plan, self.script.seed, inquiry, self.stage.world.clone(), None, None)
+    fn query(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult> {
+        query::in_copy(self.plan, self.script.seed, inquiry, self.stage.world.clone(), None, None)
             .map_err(|cause| self.out_of_memory(cause))?
-            .ok_or(Halt::Unheard)
+            .ok_or(Halt::Cancelled)
     }
 
     fn server_version(&self) -> String {

@@ -7,8 +7,8 @@ use std::rc::Rc;
 
 use crate::runner::record::LogLine;
 use sim_engine::network::NodeNo;
-use sim_engine::world::{Observer, Record, Wants, What};
-use sim_scenario::files::DocumentFile;
+use sim_engine::world::{Observer, Record, Wants, RecordPayload};
+use sim_scenario::files::NodeFile;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{Command, Step};
 use sim_store::id::Ids;
@@ -16,12 +16,12 @@ use sim_store::text::log::Level;
 
 /// The retained log lines of all nodes.
 #[derive(Debug, Default)]
-pub(crate) struct LogBook {
+pub(crate) struct LogStore {
     logs: Vec<KeptLog>,
     /// Lines that have not been shown yet, if live logging is enabled.
     fresh: Option<Vec<LogLine>>,
     /// The index of the current step.
-    place: usize,
+    step_index: usize,
 }
 
 /// The retained part of one node's log.
@@ -39,23 +39,23 @@ struct KeptLog {
 }
 
 /// The log store, shared between the runner and the world's observer.
-pub(crate) type SharedLogBook = Rc<RefCell<LogBook>>;
+pub(crate) type SharedLogStore = Rc<RefCell<LogStore>>;
 
-impl Observer for LogBook {
+impl Observer for LogStore {
     fn wants(&self) -> Wants {
         // Request every level; each node already filters by its own `loglevel`.
         Wants { log: Some(Level::Debug), ..Wants::default() }
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        let What::Log { node, pid, wall, level, role, text } = record.what else { return };
+        let RecordPayload::Log { node, pid, wall, level, role, text } = record.what else { return };
         let line = || LogLine { node, pid, role, wall, level, text: text.to_owned() };
         if let Some(fresh) = &mut self.fresh {
             fresh.push(line());
         }
         let log = &mut self.logs[node.index()];
         text.clone_into(&mut log.last);
-        if self.place < log.news_until.max(log.file_until) {
+        if self.step_index < log.news_until.max(log.file_until) {
             log.lines.push(line());
         } else {
             (log.lines, log.shown) = (Vec::new(), 0);
@@ -63,22 +63,22 @@ impl Observer for LogBook {
     }
 }
 
-impl LogBook {
+impl LogStore {
     /// Creates a store that retains the lines that `steps` will show. With `live`, it also queues
     /// every new line.
-    pub(crate) fn new(nodes: usize, steps: &[PlannedStep], live: bool) -> LogBook {
+    pub(crate) fn new(nodes: usize, steps: &[PlannedStep], live: bool) -> LogStore {
         let mut logs: Vec<KeptLog> = std::iter::repeat_with(KeptLog::default).take(nodes).collect();
-        for (place, step) in steps.iter().enumerate() {
+        for (index, step) in steps.iter().enumerate() {
             let (named, is_file) = match &step.step {
                 Step::Log(nodes) => (nodes.as_slice(), false),
-                Step::Command(Command::Show(document)) if document.file == DocumentFile::Log => {
+                Step::Command(Command::Show(document)) if document.file == NodeFile::Log => {
                     (std::slice::from_ref(&document.node), true)
                 }
                 _ => continue,
             };
             let keep = |log: &mut KeptLog| match is_file {
-                true => log.file_until = place + 1,
-                false => log.news_until = place + 1,
+                true => log.file_until = index + 1,
+                false => log.news_until = index + 1,
             };
             match step.has_names {
                 // A variable is resolved only when the step runs, so it could refer to any node.
@@ -86,12 +86,12 @@ impl LogBook {
                 false => named.iter().for_each(|node| keep(&mut logs[node.index()])),
             }
         }
-        LogBook { logs, fresh: live.then(Vec::new), place: 0 }
+        LogStore { logs, fresh: live.then(Vec::new), step_index: 0 }
     }
 
     /// Sets the index of the current step.
-    pub(crate) fn reach(&mut self, place: usize) {
-        self.place = place;
+    pub(crate) fn reach(&mut self, index: usize) {
+        self.step_index = index;
     }
 
     /// Returns true if live lines are waiting to be shown.
@@ -108,13 +108,13 @@ impl LogBook {
     pub(crate) fn take_new(&mut self, node: NodeNo) -> Vec<LogLine> {
         let log = &mut self.logs[node.index()];
         let new = log.lines[log.shown..].to_vec();
-        log.pass_over(self.place);
+        log.mark_shown(self.step_index);
         new
     }
 
     /// Marks all lines so far as shown.
-    pub(crate) fn pass_over_all(&mut self) {
-        self.logs.iter_mut().for_each(|log| log.pass_over(self.place));
+    pub(crate) fn mark_all_shown(&mut self) {
+        self.logs.iter_mut().for_each(|log| log.mark_shown(self.step_index));
     }
 
     pub(crate) fn last_of(&self, node: NodeNo) -> &str {
@@ -129,8 +129,8 @@ impl LogBook {
 
 impl KeptLog {
     /// Marks all lines as shown, and drops them unless a later step shows the whole file.
-    fn pass_over(&mut self, place: usize) {
-        if place >= self.file_until {
+    fn mark_shown(&mut self, step_index: usize) {
+        if step_index >= self.file_until {
             self.lines.clear();
         }
         self.shown = self.lines.len();
@@ -146,14 +146,14 @@ mod tests {
     /// With `loglevel debug`, a cluster of five masters writes 22 MB in a minute.
     #[test]
     fn lines_that_no_step_shows_are_not_kept() {
-        let mut book = LogBook::new(1, &[], false);
+        let mut store = LogStore::new(1, &[], false);
         let (node, wall, ids) = (NodeNo(0), Wall::default(), Ids::new());
         for text in ["first", "second", "third"] {
             let (pid, level, role) = (1, Level::Debug, Role::Master);
-            let what = What::Log { node, pid, wall, level, role, text };
+            let what = RecordPayload::Log { node, pid, wall, level, role, text };
             let (event, cause) = (EventId::OUTSIDE, EventId::OUTSIDE);
-            book.record(&Record { at: Time::ZERO, wall, event, cause, what }, &ids);
+            store.record(&Record { at: Time::ZERO, wall, event, cause, what }, &ids);
         }
-        assert_eq!((book.logs[0].lines.len(), book.last_of(node)), (0, "third"));
+        assert_eq!((store.logs[0].lines.len(), store.last_of(node)), (0, "third"));
     }
 }

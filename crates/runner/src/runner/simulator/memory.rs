@@ -5,7 +5,7 @@ use crate::runner::simulator::Runner;
 use crate::runner::{Halt, RunResult};
 use sim_node::effect::memory::MemoryExceeded;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::source::Bytes;
+use sim_scenario::source::ByteSpan;
 
 /// The memory that a formed cluster needs for each pair of nodes: a node table entry and a bus link.
 const BYTES_PER_PAIR: u64 = 180;
@@ -28,9 +28,9 @@ impl Runner<'_> {
         let hint = format!(
             "raise `memory-budget` at the top of the file, or pass `--set memory-budget={larger}gb`"
         );
-        let mistake =
+        let diagnostic =
             Diagnostic::new(cause.to_string(), self.step_span(), "exceeded during this step");
-        Halt::Failed(Ending::Impossible, mistake.hint(hint))
+        Halt::Failed(Ending::Impossible, diagnostic.hint(hint))
     }
 
     /// Fails if this process cannot allocate the node tables of a formed cluster. The tables are
@@ -53,14 +53,14 @@ impl Runner<'_> {
             "not enough memory for a cluster of {nodes} nodes: their node tables need {} MB",
             bytes / 1_000_000
         );
-        let mistake =
+        let diagnostic =
             Diagnostic::new(message, self.step_span(), "the cluster starts before this step");
         let hint = "memory grows with the square of the number of nodes; use fewer nodes or a larger machine";
-        Err(Halt::Failed(Ending::Impossible, mistake.hint(hint)))
+        Err(Halt::Failed(Ending::Impossible, diagnostic.hint(hint)))
     }
 
     /// Returns the position of the current step, or of the first one while the cluster starts.
-    fn step_span(&self) -> Bytes {
+    fn step_span(&self) -> ByteSpan {
         let first = self.plan.steps.first().filter(|_| self.script.span.is_empty());
         first.map_or(&self.script.span, |step| &step.span).clone()
     }

@@ -1,6 +1,6 @@
 //! The simulator as a [`Backend`] of the interpreter.
 
-pub(super) mod ask;
+pub(super) mod query;
 mod backend;
 mod faults;
 mod invariants;
@@ -10,8 +10,8 @@ mod memory;
 mod notes;
 mod output;
 mod redis_cli;
-mod rest;
-mod sabotage;
+mod early_exit;
+mod pending_faults;
 mod time;
 pub(super) mod view;
 
@@ -19,23 +19,23 @@ use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-pub(crate) use invariants::told;
+pub(crate) use invariants::describe_violation;
 
 use crate::runner::interpreter::{Backend, ScriptState};
-use crate::runner::record::{Sink, Summary, What};
+use crate::runner::record::{Sink, Summary, RecordEvent};
 use crate::runner::{Finished, Halt, LiveLogs, Options, Pacer, RunResult, setup};
 use faults::TrackedFaults;
-use logs::{LogBook, SharedLogBook};
+use logs::{LogStore, SharedLogStore};
 use notes::RecentChanges;
 use redis_cli::BackgroundTerminals;
-use rest::EarlyEnd;
-use sim_engine::invariants::{Judge, Report};
+use early_exit::EarlyEnd;
+use sim_engine::invariants::{InvariantChecker, Report};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
 use sim_engine::stage::external::ExternalClients;
 use sim_engine::workload::{ClientGroups, Workload};
 use sim_engine::world::World;
-use sim_scenario::files::DocumentFile;
+use sim_scenario::files::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, Step};
 use sim_store::rng::Seed;
@@ -48,19 +48,19 @@ pub(super) struct Runner<'a> {
     sink: &'a mut dyn Sink,
     pub(super) stage: Stage,
     pub(super) script: ScriptState,
-    logs: SharedLogBook,
+    logs: SharedLogStore,
     /// The time at which the script started.
     began: Time,
     terminals: BackgroundTerminals,
     /// True if the last program output did not end with a newline.
     line_is_open: bool,
-    rest: EarlyEnd,
+    early_end: EarlyEnd,
     /// The time of the next progress report.
     progress: Time,
     faults: TrackedFaults,
     recent: RecentChanges,
     /// The invariant checker, if checking is enabled.
-    judge: Option<Rc<RefCell<Judge>>>,
+    judge: Option<Rc<RefCell<InvariantChecker>>>,
     /// A callback that returns true once the violations found so far are enough to end the run.
     pub(super) is_enough: Option<&'a dyn Fn(&Report) -> bool>,
     pub(super) pacer: Option<Pacer<'a>>,
@@ -70,7 +70,7 @@ pub(super) struct Runner<'a> {
 pub(super) struct Suspended {
     pub(super) stage: Stage,
     script: ScriptState,
-    logs: SharedLogBook,
+    logs: SharedLogStore,
     began: Time,
     terminals: BackgroundTerminals,
     faults: TrackedFaults,
@@ -108,7 +108,7 @@ impl<'a> Runner<'a> {
         if let Some(judge) = &runner.judge {
             world.observe(Box::new(Rc::clone(judge)));
         }
-        for (node, _) in (0..).zip(&plan.nodes).filter(|(_, its)| its.real) {
+        for (node, _) in (0..).zip(&plan.nodes).filter(|(_, node_plan)| node_plan.real) {
             world.make_remote(NodeNo(node));
         }
         runner.stage.crew = workloads(plan, seed, world);
@@ -125,7 +125,7 @@ impl<'a> Runner<'a> {
         sink: &'a mut dyn Sink,
     ) -> Runner<'a> {
         let is_live = options.live_logs != LiveLogs::None;
-        let logs = LogBook::new(plan.nodes.len(), &plan.steps, is_live);
+        let logs = LogStore::new(plan.nodes.len(), &plan.steps, is_live);
         Runner {
             plan,
             options,
@@ -136,7 +136,7 @@ impl<'a> Runner<'a> {
             began: Time::ZERO,
             terminals: BackgroundTerminals::default(),
             line_is_open: false,
-            rest: EarlyEnd::default(),
+            early_end: EarlyEnd::default(),
             progress: Time::ZERO,
             faults: TrackedFaults::default(),
             recent: RecentChanges::default(),
@@ -159,13 +159,13 @@ impl<'a> Runner<'a> {
 
     /// Runs the plan to its end.
     pub(super) fn run(mut self) -> Finished {
-        let result = self.go_through_script().and_then(|()| {
+        let result = self.start_and_run_script().and_then(|()| {
             self.interpreter().end_script()?;
-            self.every_fault_has_done_something()?;
+            self.check_all_faults_had_effect()?;
             // Flush the log lines written at the very end of the last step.
             self.show_fresh_logs()
         });
-        if !matches!(result, Err(Halt::Unheard)) {
+        if !matches!(result, Err(Halt::Cancelled)) {
             self.show_rest_of_background();
         }
         let (ending, failure) = self.script.ending(self.plan, result);
@@ -174,13 +174,13 @@ impl<'a> Runner<'a> {
             Summary { ending, failure, stats: world.stats(), fingerprint: world.fingerprint() };
         let report = self.judge.take().map(|judge| judge.borrow_mut().report(world, crew).clone());
         // Ignore cancellation by the sink, since the run is over anyway.
-        let _ = self.emit(What::End(Box::new(summary.clone())));
+        let _ = self.emit(RecordEvent::End(Box::new(summary.clone())));
         Finished { summary, world: self.stage.world, began: self.began, report }
     }
 
     /// Starts the cluster and executes the steps.
-    pub(super) fn go_through_script(&mut self) -> RunResult {
-        self.emit(What::Begin {
+    pub(super) fn start_and_run_script(&mut self) -> RunResult {
+        self.emit(RecordEvent::Begin {
             title: self.plan.header.title.clone(),
             servers: self.plan.servers(),
             seed: self.script.seed,
@@ -190,7 +190,7 @@ impl<'a> Runner<'a> {
         self.stage.world.stop_at_memory_overrun(true);
         self.settle()?;
         self.began = self.stage.now();
-        self.rest.quiet_from = rest::quiet_from(&self.plan.steps);
+        self.early_end.quiet_from = early_exit::quiet_from(&self.plan.steps);
         self.interpreter().run_script()
     }
 }
@@ -199,8 +199,8 @@ impl<'a> Runner<'a> {
 fn workloads(plan: &Plan, seed: Seed, world: &mut World) -> ClientGroups {
     let addresses: Vec<SocketAddr> = plan.nodes.iter().map(|node| node.address).collect();
     let members: Vec<NodeNo> = plan.roster.members().collect();
-    let workloads = (0..).zip(&plan.workloads).map(|(number, its)| {
-        Workload::new(seed, number, its.settings.clone(), &addresses, &members)
+    let workloads = (0..).zip(&plan.workloads).map(|(number, workload)| {
+        Workload::new(seed, number, workload.settings.clone(), &addresses, &members)
     });
     ClientGroups::new(workloads.collect(), world)
 }
@@ -208,6 +208,6 @@ fn workloads(plan: &Plan, seed: Seed, world: &mut World) -> ClientGroups {
 /// Returns true if a step prints a node's log file. A later step may check that output, so logs
 /// must be collected.
 fn shows_a_log_file(plan: &Plan) -> bool {
-    let log = |step: &PlannedStep| matches!(&step.step, Step::Command(Command::Show(it)) if it.file == DocumentFile::Log);
+    let log = |step: &PlannedStep| matches!(&step.step, Step::Command(Command::Show(it)) if it.file == NodeFile::Log);
     plan.steps.iter().any(log)
 }

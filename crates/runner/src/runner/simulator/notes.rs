@@ -4,7 +4,7 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{Backend, ClusterView, WatchedCondition, reasons};
-use crate::runner::record::What;
+use crate::runner::record::RecordEvent;
 use crate::runner::simulator::Runner;
 use crate::runner::simulator::view::WorldView;
 use sim_engine::network::NodeNo;
@@ -121,7 +121,7 @@ impl Runner<'_> {
         }
         let Some(note) = self.undetected_fault() else { return Ok(()) };
         self.recent.fault.iter_mut().for_each(|fault| fault.is_noted = true);
-        self.say_note(&note)
+        self.emit_note(&note)
     }
 
     /// Tracks a redis-cli that has just exited. If it failed, prints `join`, the note about an
@@ -133,7 +133,7 @@ impl Runner<'_> {
         join: Option<String>,
     ) -> RunResult {
         if has_failed {
-            return join.map_or(Ok(()), |note| self.say_note(&note));
+            return join.map_or(Ok(()), |note| self.emit_note(&note));
         }
         if cli.cluster_command() == Some("add-node") || is_cluster_command(cli, &["meet"]) {
             self.recent.added.extend(self.slotless_nodes_in(cli));
@@ -141,8 +141,8 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn say_note(&mut self, note: &str) -> RunResult {
-        self.emit(What::Note(format!("note: {note}.")))
+    fn emit_note(&mut self, note: &str) -> RunResult {
+        self.emit(RecordEvent::Note(format!("note: {note}.")))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use crate::runner::record::{LogLine, Record, What};
+use crate::runner::record::{LogLine, Record, RecordEvent};
 use crate::runner::simulator::Runner;
 use crate::runner::{Halt, LiveLogs, RunResult};
 use sim_engine::network::NodeNo;
@@ -24,7 +24,7 @@ impl Runner<'_> {
     fn show_lines(&mut self, lines: Vec<LogLine>, together: bool) -> RunResult {
         for line in lines {
             let node = together.then(|| self.plan.name(line.node));
-            self.record(What::Log { line, node })?;
+            self.record(RecordEvent::Log { line, node })?;
         }
         Ok(())
     }
@@ -52,13 +52,13 @@ impl Runner<'_> {
         self.show_lines(fresh, together)
     }
 
-    pub(super) fn record(&mut self, what: What) -> RunResult {
-        if let What::Output(_, _, text) = &what {
+    pub(super) fn record(&mut self, what: RecordEvent) -> RunResult {
+        if let RecordEvent::Output(_, _, text) = &what {
             self.line_is_open = !text.ends_with('\n');
-        } else if !matches!(what, What::Met(_)) {
+        } else if !matches!(what, RecordEvent::Met(_)) {
             self.line_is_open = false;
         }
-        self.let_look();
+        self.show_world_to_sink();
         let record = Record { at: self.stage.world.now(), wall: self.stage.world.wall(), what };
         self.pass_on(&record)?;
         if self.line_is_open { Ok(()) } else { self.flush_deferred() }
@@ -67,12 +67,12 @@ impl Runner<'_> {
     fn pass_on(&mut self, record: &Record) -> RunResult {
         match self.sink.record(record) {
             ControlFlow::Continue(()) => Ok(()),
-            ControlFlow::Break(()) => Err(Halt::Unheard),
+            ControlFlow::Break(()) => Err(Halt::Cancelled),
         }
     }
 
     /// Passes the current world to the sink, if the sink has requested it.
-    pub(crate) fn let_look(&mut self) {
+    pub(crate) fn show_world_to_sink(&mut self) {
         if self.sink.looks_on() {
             self.sink.look(&self.stage.world, &self.script.output);
         }
@@ -80,7 +80,7 @@ impl Runner<'_> {
 
     /// Like [`Runner::record`], but defers the record until the current line of program output is
     /// complete.
-    pub(super) fn record_between_lines(&mut self, what: What) -> RunResult {
+    pub(super) fn record_between_lines(&mut self, what: RecordEvent) -> RunResult {
         let (at, wall) = (self.stage.now(), self.stage.world.wall());
         self.terminals.deferred.push(Record { at, wall, what });
         if self.line_is_open { Ok(()) } else { self.flush_deferred() }

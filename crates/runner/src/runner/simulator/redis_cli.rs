@@ -6,22 +6,22 @@
 
 use std::net::SocketAddr;
 
-use crate::runner::interpreter::{Backend, Observed, put_through, reasons, status_word};
-use crate::runner::record::{Channel, Ending, Job, Record, What};
+use crate::runner::interpreter::{Backend, Observed, run_pipeline, reasons, status_word};
+use crate::runner::record::{Channel, Ending, Job, Record, RecordEvent};
 use crate::runner::simulator::Runner;
 use crate::runner::simulator::view::WorldView;
 use crate::runner::{Halt, RunResult};
 use sim_engine::admin::tools::{
-    Awaited, Invocation, SentRequest, Status, TextSource, ToolNo, resolve,
+    BlockedOn, Invocation, SentRequest, Status, TextSource, ToolNo, resolve,
 };
-use sim_engine::admin::{Address, ExitCode, Shell, Stuck, contacts};
+use sim_engine::admin::{Address, ExitCode, Shell, CliRunError, initial_addresses};
 use sim_engine::network::Site;
 use sim_engine::stage::{NEVER, Stage};
 use sim_engine::world::ProcessStatus;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::shell::{Ended, Filter};
-use sim_scenario::source::Bytes;
-use sim_scenario::step::{Manner, RedisCli, TypedLine};
+use sim_scenario::shell::{FilterOutput, Filter};
+use sim_scenario::source::ByteSpan;
+use sim_scenario::step::{CliRunMode, RedisCli, TypedLine};
 
 /// The hint for a redis-cli that is waiting for nodes that cannot reach each other.
 const ENDLESS_JOIN: &str = "redis-cli waits forever here; `heal` lets the nodes meet, and `abort after N:` interrupts \
@@ -42,10 +42,10 @@ pub(super) struct BackgroundTerminals {
 pub(crate) struct Terminal {
     pub(super) tool: ToolNo,
     /// The byte range of the step that started the process.
-    span: Bytes,
+    span: ByteSpan,
     job: Job,
     /// True if the step uses `abort after`.
-    is_to_die: bool,
+    expects_abort: bool,
     /// The command-line arguments.
     words: Vec<String>,
     /// The read position in the process's output: the index of the last chunk read, and its length
@@ -65,9 +65,9 @@ impl Runner<'_> {
         self.pass(self.plan.header.start_up)?;
         let join = self.unfinished_join(cli);
         let mut terminal = self.open_terminal(cli);
-        let unread = self.converse(cli, &mut terminal)?;
+        let unread = self.interact(cli, &mut terminal)?;
         let tool = terminal.tool;
-        if cli.manner == Manner::Background && unread.is_none() {
+        if cli.manner == CliRunMode::Background && unread.is_none() {
             if cli.is_session() {
                 // Close the input so that the session exits after its last command.
                 self.stage.tools.end_input(&mut self.stage.world, tool);
@@ -90,9 +90,9 @@ impl Runner<'_> {
     /// Starts redis-cli at a new terminal.
     fn open_terminal(&mut self, cli: &RedisCli) -> Terminal {
         let (dies_after, site) = match cli.manner {
-            Manner::Aborted(requests) => (Some(requests), Site::Clients),
-            Manner::Beside(node) => (None, Site::Beside(node)),
-            Manner::Whole | Manner::Background | Manner::Direct(_) => (None, Site::Clients),
+            CliRunMode::Aborted(requests) => (Some(requests), Site::Clients),
+            CliRunMode::Beside(node) => (None, Site::Beside(node)),
+            CliRunMode::Whole | CliRunMode::Background | CliRunMode::Direct(_) => (None, Site::Clients),
         };
         let stdout_is_terminal = cli.filters.is_empty();
         let shell = Shell { stdin_is_terminal: true, stdout_is_terminal, ..Shell::default() };
@@ -103,7 +103,7 @@ impl Runner<'_> {
             tool: self.stage.tools.start_at(&mut self.stage.world, site, invocation),
             span: self.script.span.clone(),
             job: Job::Foreground,
-            is_to_die: dies_after.is_some(),
+            expects_abort: dies_after.is_some(),
             words,
             taken: (0, 0),
             held_back: Vec::new(),
@@ -114,12 +114,12 @@ impl Runner<'_> {
 
     /// Types a line whenever redis-cli prompts for one, until it exits or needs no more input.
     /// Returns the first line that it did not read.
-    fn converse<'c>(
+    fn interact<'c>(
         &mut self,
         cli: &'c RedisCli,
         terminal: &mut Terminal,
     ) -> RunResult<Option<&'c TypedLine>> {
-        let outcome = self.answer(cli, terminal);
+        let outcome = self.feed_input(cli, terminal);
         if let Err(Halt::Failed(..) | Halt::TimeUp) = outcome {
             // Show the output so far even though the run is ending.
             self.show(terminal)?;
@@ -128,7 +128,7 @@ impl Runner<'_> {
         outcome
     }
 
-    fn answer<'c>(
+    fn feed_input<'c>(
         &mut self,
         cli: &'c RedisCli,
         terminal: &mut Terminal,
@@ -139,14 +139,14 @@ impl Runner<'_> {
         loop {
             self.show(terminal)?;
             match self.stage.tools.status(tool) {
-                Status::Running if cli.manner == Manner::Background && typed.peek().is_none() => {
+                Status::Running if cli.manner == CliRunMode::Background && typed.peek().is_none() => {
                     return Ok(None);
                 }
                 Status::Running => {
                     let pauses = |stage: &Stage| stage.tools.status(tool) != Status::Running;
                     let outcome = self.advance_until(NEVER, pauses);
                     let last = last.filter(|_| cli.is_session());
-                    outcome.map_err(|halt| self.cut_short(halt, terminal, last))?;
+                    outcome.map_err(|halt| self.explain_time_limit(halt, terminal, last))?;
                 }
                 Status::Asks { question } => match typed.next() {
                     Some(line) => {
@@ -237,23 +237,23 @@ impl Runner<'_> {
         match self.stage.tools.status(terminal.tool) {
             Status::Ended(code) => {
                 let ExitCode(code) = self.end_pipe(&mut terminal, code)?;
-                self.emit(What::Exited(terminal.job, code))?;
-                if terminal.is_to_die && self.plan.strict {
+                self.emit(RecordEvent::Exited(terminal.job, code))?;
+                if terminal.expects_abort && self.plan.strict {
                     return Err(self.never_aborted(&terminal));
                 }
             }
             Status::Interrupted => {
                 let requests = self.stage.tools.requests(terminal.tool);
                 let last = self.stage.tools.last_sent(terminal.tool).map(SentRequest::to_string);
-                self.emit(What::Aborted { requests, last: last.unwrap_or_default() })?;
+                self.emit(RecordEvent::Aborted { requests, last: last.unwrap_or_default() })?;
             }
-            Status::Asks { question } | Status::Stuck(Stuck::AsksForEver(question)) => {
+            Status::Asks { question } | Status::Stuck(CliRunError::AsksForEver(question)) => {
                 return Err(unanswered(&terminal, &question));
             }
             Status::Stuck(stuck) => {
                 let message = "redis-cli cannot continue";
-                let mistake = Diagnostic::new(message, terminal.span, stuck.to_string());
-                return Err(Halt::Failed(Ending::Impossible, mistake));
+                let diagnostic = Diagnostic::new(message, terminal.span, stuck.to_string());
+                return Err(Halt::Failed(Ending::Impossible, diagnostic));
             }
             Status::Running => unreachable!("redis-cli has already stopped"),
         }
@@ -271,11 +271,11 @@ impl Runner<'_> {
             let all = printed.iter().filter(|printed| printed.source == TextSource::Stdout);
             all.flat_map(|printed| printed.text.iter().copied()).collect()
         });
-        let ended = put_through(&terminal.filters, Ended { output, code });
+        let ended = run_pipeline(&terminal.filters, FilterOutput { output, code });
         let text = String::from_utf8_lossy(&ended.output).into_owned();
         if !text.is_empty() {
             terminal.output.push_str(&text);
-            self.emit(What::Output(terminal.job, Channel::Stdout, text))?;
+            self.emit(RecordEvent::Output(terminal.job, Channel::Stdout, text))?;
         }
         Ok(ended.code)
     }
@@ -303,9 +303,9 @@ impl Runner<'_> {
             }
             terminal.output.push_str(&text);
             self.emit(match source {
-                TextSource::Stdout => What::Output(terminal.job, Channel::Stdout, text),
-                TextSource::Stderr => What::Output(terminal.job, Channel::Stderr, text),
-                TextSource::Typed => What::Typed(text.trim_end_matches('\n').to_owned()),
+                TextSource::Stdout => RecordEvent::Output(terminal.job, Channel::Stdout, text),
+                TextSource::Stderr => RecordEvent::Output(terminal.job, Channel::Stderr, text),
+                TextSource::Typed => RecordEvent::Typed(text.trim_end_matches('\n').to_owned()),
             })?;
         }
         Ok(())
@@ -342,20 +342,20 @@ impl Runner<'_> {
 
     /// Adds what redis-cli was waiting for to a time-limit error. `last` is the last line typed
     /// into an interactive session.
-    fn cut_short(&self, halt: Halt, terminal: &Terminal, last: Option<&TypedLine>) -> Halt {
-        let is_asked_for = self.script.stops_on_request();
-        let (Halt::TimeUp, false) = (&halt, is_asked_for) else { return halt };
-        let mut mistake = self.script.limit_reached(self.plan);
+    fn explain_time_limit(&self, halt: Halt, terminal: &Terminal, last: Option<&TypedLine>) -> Halt {
+        let is_requested = self.script.stops_on_request();
+        let (Halt::TimeUp, false) = (&halt, is_requested) else { return halt };
+        let mut diagnostic = self.script.limit_reached(self.plan);
         let Some(line) = last else {
             let Observed { found, hint } = self.awaited_by(terminal);
-            mistake.label = found;
-            return Halt::Failed(Ending::Limit, mistake.maybe_hint(hint));
+            diagnostic.label = found;
+            return Halt::Failed(Ending::Limit, diagnostic.maybe_hint(hint));
         };
-        let step = std::mem::replace(&mut mistake.span, line.span.clone());
-        mistake.label = "redis-cli is still waiting for the reply to this line".to_owned();
+        let step = std::mem::replace(&mut diagnostic.span, line.span.clone());
+        diagnostic.label = "redis-cli is still waiting for the reply to this line".to_owned();
         let hint = "redis-cli reads the next line only after the reply to this one; \
             `limit` at the top of the file sets how long a run may take";
-        Halt::Failed(Ending::Limit, mistake.see(step, "typed into this command").hint(hint))
+        Halt::Failed(Ending::Limit, diagnostic.see(step, "typed into this command").hint(hint))
     }
 
     /// Describes what a running redis-cli is waiting for, and why it is stuck.
@@ -370,11 +370,11 @@ impl Runner<'_> {
             let answers = status == ProcessStatus::Running;
             (!answers).then(|| format!(": {} is {}", self.plan.name(node), status_word(status)))
         };
-        match self.stage.tools.awaited(terminal.tool) {
-            Some(Awaited::Join) => {
-                let nodes = contacts(&terminal.words).iter().filter_map(server).collect::<Vec<_>>();
+        match self.stage.tools.blocked_on(terminal.tool) {
+            Some(BlockedOn::Join) => {
+                let nodes = initial_addresses(&terminal.words).iter().filter_map(server).collect::<Vec<_>>();
                 let waits = "redis-cli is still waiting for the nodes to join";
-                match reasons::apart(self.plan, &WorldView(&self.stage.world), &nodes) {
+                match reasons::why_not_connected(self.plan, &WorldView(&self.stage.world), &nodes) {
                     None => waits.into(),
                     Some(why) => Observed {
                         found: format!("{waits}: {why}"),
@@ -382,11 +382,11 @@ impl Runner<'_> {
                     },
                 }
             }
-            Some(Awaited::Connection(to)) => {
+            Some(BlockedOn::Connection(to)) => {
                 let why = is_silent(&to).unwrap_or_default();
                 format!("redis-cli is still waiting for a connection to {to}{why}").into()
             }
-            Some(Awaited::Reply(sent)) => {
+            Some(BlockedOn::Reply(sent)) => {
                 let why = is_silent(&sent.to).unwrap_or_default();
                 format!("redis-cli is still waiting for a reply ({sent}){why}").into()
             }
@@ -400,16 +400,16 @@ impl Runner<'_> {
             Some(last) => format!("its last output was: {}", last.trim()),
             None => "it printed nothing".to_owned(),
         };
-        let mistake = Diagnostic::new(message, line.span.clone(), label).maybe_hint(hint);
-        Halt::Failed(Ending::Impossible, mistake.see(self.script.span.clone(), "typed into this command"))
+        let diagnostic = Diagnostic::new(message, line.span.clone(), label).maybe_hint(hint);
+        Halt::Failed(Ending::Impossible, diagnostic.see(self.script.span.clone(), "typed into this command"))
     }
 }
 
 fn unanswered(terminal: &Terminal, question: &str) -> Halt {
     let label = format!("it prompts with `{}`", question.trim_end());
-    let mistake = Diagnostic::new("redis-cli is waiting for input", terminal.span.clone(), label);
+    let diagnostic = Diagnostic::new("redis-cli is waiting for input", terminal.span.clone(), label);
     let hint = "add a step such as \"> yes\" after this one";
-    Halt::Failed(Ending::Impossible, mistake.hint(hint))
+    Halt::Failed(Ending::Impossible, diagnostic.hint(hint))
 }
 
 /// Removes and returns the text after the last newline.

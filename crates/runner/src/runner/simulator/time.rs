@@ -8,7 +8,7 @@ use sim_engine::admin::tools::Tools;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::{NEVER, Stage};
 use sim_engine::world::ProcessStatus;
-use sim_scenario::condition::{Condition, Sight, State};
+use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_store::time::{Span, Time};
 
 /// How often progress is reported, in virtual time.
@@ -22,16 +22,16 @@ impl Runner<'_> {
     /// Advances virtual time to `time`.
     pub(crate) fn pass_until(&mut self, time: Time) -> RunResult {
         let end = time.min(self.script.horizon);
-        if self.is_over_before_its_time() {
+        if self.can_end_early() {
             return Ok(());
         }
         while self.stage.now() < end {
-            if self.passes_at_once() {
-                self.pass_at_once(end)?;
+            if self.can_batch() {
+                self.run_batch(end)?;
             } else if !self.next_event(end)? {
                 break;
             }
-            if self.is_over_before_its_time() {
+            if self.can_end_early() {
                 return Ok(());
             }
         }
@@ -40,7 +40,7 @@ impl Runner<'_> {
     }
 
     /// Runs a batch of events without inspecting the world between them.
-    fn pass_at_once(&mut self, end: Time) -> RunResult {
+    fn run_batch(&mut self, end: Time) -> RunResult {
         // Skip straight to the next event if it is further away than one progress interval.
         let next = self.stage.next_event().unwrap_or(NEVER);
         let pause = (self.stage.now() + PROGRESS).max(next).min(end).min(self.script.next_timer());
@@ -78,7 +78,7 @@ impl Runner<'_> {
 
     /// Returns true if nothing needs to be checked after each event. Timer-started redis-cli
     /// processes do not prevent batching, because their output is shown only when they exit.
-    fn passes_at_once(&self) -> bool {
+    fn can_batch(&self) -> bool {
         self.options.live_logs == LiveLogs::None
             && !self.sink.looks_on()
             && self.terminals.background.is_none()
@@ -93,8 +93,8 @@ impl Runner<'_> {
             self.interpreter().run_due_timers()?;
             happened = true;
         }
-        self.let_look();
-        if !self.passes_at_once() || !self.terminals.detached.is_empty() {
+        self.show_world_to_sink();
+        if !self.can_batch() || !self.terminals.detached.is_empty() {
             self.show_fresh_logs()?;
             self.show_background()?;
             self.show_detached()?;
@@ -109,7 +109,7 @@ impl Runner<'_> {
     fn report_progress(&mut self) -> RunResult {
         self.check_memory_budget()?;
         if self.pacer.as_mut().is_some_and(|pacer| pacer(&mut self.stage).is_break()) {
-            return Err(Halt::Unheard);
+            return Err(Halt::Cancelled);
         }
         if self.stage.world.now() < self.progress {
             return Ok(());
@@ -117,8 +117,8 @@ impl Runner<'_> {
         self.progress = self.stage.world.now() + PROGRESS;
         self.sink.progress(self.stage.world.now());
         match (&self.judge, self.is_enough) {
-            (Some(judge), Some(is_enough)) if is_enough(judge.borrow().found()) => {
-                Err(Halt::Unheard)
+            (Some(judge), Some(is_enough)) if is_enough(judge.borrow().report_so_far()) => {
+                Err(Halt::Cancelled)
             }
             _ => Ok(()),
         }
@@ -139,21 +139,21 @@ impl Runner<'_> {
         if absent.is_empty() {
             self.advance_until(NEVER, |stage| question.holds(&WorldView(&stage.world)))?;
         } else {
-            let patience = self.stage.now() + self.stage.node_timeout().times(TIMEOUTS_TO_SETTLE);
+            let deadline = self.stage.now() + self.stage.node_timeout().times(TIMEOUTS_TO_SETTLE);
             let known = self.all_see_fail(&absent);
             let mut is_known = WatchedCondition::new(self.plan, &known, "");
-            self.advance_until(patience, |stage| is_known.holds(&WorldView(&stage.world)))?;
-            self.advance_until(patience, |stage| question.holds(&WorldView(&stage.world)))?;
+            self.advance_until(deadline, |stage| is_known.holds(&WorldView(&stage.world)))?;
+            self.advance_until(deadline, |stage| question.holds(&WorldView(&stage.world)))?;
         }
         // Hide the startup logs from later `log` steps.
-        self.logs.borrow_mut().pass_over_all();
+        self.logs.borrow_mut().mark_all_shown();
         Ok(())
     }
 
     /// Returns the condition that every running node has marked all `absent` nodes as FAIL.
     fn all_see_fail(&self, absent: &[NodeNo]) -> Condition {
         let sees =
-            |node| absent.iter().map(move |&down| (node, Condition::Sees(node, down, Sight::Fail)));
+            |node| absent.iter().map(move |&down| (node, Condition::Sees(node, down, PeerStatus::Fail)));
         Condition::Every(self.plan.roster.members().flat_map(sees).collect())
     }
 

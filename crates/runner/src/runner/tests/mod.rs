@@ -5,21 +5,21 @@ mod written;
 use std::ops::ControlFlow;
 
 use super::{Options, run};
-use crate::runner::record::{Ending, Record, Sink, Summary, What};
+use crate::runner::record::{Ending, Record, Sink, Summary, RecordEvent};
 use sim_scenario::load;
 
 /// A sink that collects step annotations and program output.
 #[derive(Default)]
-struct Witness {
+struct CollectingSink {
     already: Vec<String>,
     printed: String,
 }
 
-impl Sink for Witness {
+impl Sink for CollectingSink {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match &record.what {
-            What::Step(_, took) => self.already.extend(took.already.clone()),
-            What::Output(_, _, text) => self.printed += text,
+            RecordEvent::Step(_, took) => self.already.extend(took.already.clone()),
+            RecordEvent::Output(_, _, text) => self.printed += text,
             _ => {}
         }
         ControlFlow::Continue(())
@@ -30,14 +30,14 @@ const FORMED: &str = "[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters 
 const APART: &str = "[cluster]\nmasters = 3";
 
 /// Runs the steps on the given cluster definition.
-fn outcome(cluster: &str, steps: &[&str]) -> (Summary, Witness) {
+fn outcome(cluster: &str, steps: &[&str]) -> (Summary, CollectingSink) {
     let steps = toml::Value::from(steps.to_vec());
     let text = format!("limit = \"5m\"\n{cluster}\n[script]\nsteps = {steps}\n");
     let plan =
         load("test.toml", text.as_bytes(), &[]).unwrap_or_else(|bad| panic!("{}", bad.render()));
-    let mut witness = Witness::default();
-    let finished = run(&plan, &Options::default(), &mut witness);
-    (finished.summary, witness)
+    let mut sink = CollectingSink::default();
+    let finished = run(&plan, &Options::default(), &mut sink);
+    (finished.summary, sink)
 }
 
 /// Runs steps that must fail, and returns the error's message, label and hint.
@@ -55,7 +55,7 @@ fn already(steps: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn a_wait_for_what_is_so_already_says_so() {
+fn immediate_wait_is_annotated() {
     let steps = [
         "wait until cluster ok",
         "wait until 7000 info role = master within 5s",
@@ -68,7 +68,7 @@ fn a_wait_for_what_is_so_already_says_so() {
 }
 
 #[test]
-fn who_waits_for_ok_before_a_failure_is_detected_is_told() {
+fn wait_for_ok_warns_of_undetected_failure() {
     let killed = ["kill 7002", "wait until cluster ok within 1m"];
     assert_eq!(already(&killed), ["already true: no node has marked 7002 as failed yet"]);
     let cut = ["partition 7000 | rest", "wait until cluster ok", "wait 1s"];
@@ -78,7 +78,7 @@ fn who_waits_for_ok_before_a_failure_is_detected_is_told() {
 }
 
 #[test]
-fn nodes_that_were_never_joined_are_told_how_to_be() {
+fn unjoined_nodes_get_a_hint() {
     let [message, found, hint] = failure(APART, &["start all", "wait until cluster ok"]);
     assert!(message.contains("the run reached its time limit of 5m"), "{message}");
     assert_eq!(found, "found: 7000, 7001, 7002 report fail: they do not know each other");
@@ -88,7 +88,7 @@ fn nodes_that_were_never_joined_are_told_how_to_be() {
 }
 
 #[test]
-fn why_nodes_say_fail_is_said() {
+fn failure_explains_cluster_state_fail() {
     let wait = "wait until cluster ok within 30s";
     let [message, found, hint] = failure(FORMED, &["kill 7002", "wait until cluster fail", wait]);
     assert_eq!(message, "timed out after 30s");
@@ -107,7 +107,7 @@ fn why_nodes_say_fail_is_said() {
 }
 
 #[test]
-fn who_waits_too_short_for_a_failure_hears_of_the_node_timeout() {
+fn short_wait_hints_at_node_timeout() {
     let steps = ["kill 7002", "wait until 7000 sees 7002 fail within 1s"];
     let [_, found, hint] = failure(FORMED, &steps);
     assert!(found.contains("ok"), "{found}");
@@ -115,14 +115,14 @@ fn who_waits_too_short_for_a_failure_hears_of_the_node_timeout() {
 }
 
 #[test]
-fn nodes_that_do_not_agree_are_shown_where() {
+fn disagreement_names_the_slot() {
     let steps = ["redis-cli -p 7000 cluster delslots 5", "expect nodes agree"];
     let [_, found, _] = failure(FORMED, &steps);
     assert_eq!(found, "found: slot 5: 7000 reports none; 7001, 7002 report 7000");
 }
 
 #[test]
-fn what_redis_cli_has_printed_is_shown_if_the_run_ends_first() {
+fn redis_cli_output_is_shown_if_the_run_ends_first() {
     let create =
         "redis-cli --cluster create 127.0.0.1:7000 127.0.0.1:7001 127.0.0.1:7002 --cluster-yes";
     let background = format!("in background: {create}");
@@ -150,7 +150,7 @@ fn what_redis_cli_has_printed_is_shown_if_the_run_ends_first() {
 }
 
 #[test]
-fn a_dialogue_that_never_gets_to_its_question_needs_no_answer() {
+fn input_is_optional_if_redis_cli_never_prompts() {
     let steps = [
         "start 7000 7001",
         "redis-cli --cluster create 127.0.0.1:7000 127.0.0.1:7001",
@@ -163,7 +163,7 @@ fn a_dialogue_that_never_gets_to_its_question_needs_no_answer() {
 }
 
 #[test]
-fn nobody_may_be_reached_where_a_scenario_shows_that() {
+fn connection_failures_do_not_fail_the_run() {
     let steps = [
         "redis-cli -p 7002 ping",
         "expect output contains 'Could not connect'",
@@ -179,7 +179,7 @@ fn nobody_may_be_reached_where_a_scenario_shows_that() {
 }
 
 #[test]
-fn who_types_beside_a_node_is_cut_off_with_it() {
+fn client_beside_a_node_is_partitioned_with_it() {
     let steps = [
         "partition 7000 | rest",
         "after 1ms beside 7000: redis-cli -p 7000 ping",
@@ -196,7 +196,7 @@ fn who_types_beside_a_node_is_cut_off_with_it() {
 }
 
 #[test]
-fn a_replica_can_fall_behind_while_the_bus_is_well() {
+fn replica_can_lag_while_the_bus_is_healthy() {
     let cluster = FORMED.replace("masters = 3", "masters = 3\nreplicas-per-master = 1");
     let steps = [
         "redis-cli -p 7000 set b old",
@@ -215,7 +215,7 @@ fn a_replica_can_fall_behind_while_the_bus_is_well() {
 }
 
 #[test]
-fn nothing_is_held_after_the_time_for_which_it_was_to_be() {
+fn hold_ends_after_its_duration() {
     let cluster = FORMED.replace("masters = 3", "masters = 3\nreplicas-per-master = 1");
     let steps = [
         "hold REPLICATION 7000 -> 7003 7004 for 2s",

@@ -5,16 +5,16 @@
 //! peer times out because it is down or because the path to it is cut. A cause always precedes its
 //! effect.
 
-mod belief;
-mod contact;
-mod memory;
+mod views;
+mod connectivity;
+mod facts;
 mod service;
-mod succession;
+mod failover;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::story::causes::memory::{Fact, LatestFacts};
-use crate::story::{Act, Story, Turn};
+use crate::story::causes::facts::{Fact, LatestFacts};
+use crate::story::{Act, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::notice::{FailEvidence, Suspicion};
@@ -32,34 +32,34 @@ impl Causes {
     /// Computes the causes of every event.
     #[must_use]
     pub fn of(story: &Story<'_>) -> Causes {
-        let view = story.opening().clone();
-        let mut tracer = Tracer { story, view, memory: LatestFacts::default() };
+        let view = story.initial_view().clone();
+        let mut tracer = Tracer { story, view, facts: LatestFacts::default() };
         let mut because = Vec::with_capacity(story.turns.len());
-        for (at, turn) in story.turns.iter().enumerate() {
-            let mut found = tracer.causes(turn);
+        for (at, event) in story.turns.iter().enumerate() {
+            let mut found = tracer.causes(event);
             found.sort_unstable();
             found.dedup();
             because.push(found);
-            tracer.memory.remember(story, &tracer.view, at, turn);
-            turn.act.show_to(&mut tracer.view);
+            tracer.facts.remember(story, &tracer.view, at, event);
+            event.act.apply_to(&mut tracer.view);
         }
         Causes { because }
     }
 
     /// Returns the direct causes of an event.
     #[must_use]
-    pub fn because(&self, turn: usize) -> &[usize] {
-        self.because.get(turn).map_or(&[], Vec::as_slice)
+    pub fn because(&self, event: usize) -> &[usize] {
+        self.because.get(event).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the given events and all their transitive causes.
     #[must_use]
-    pub fn all(&self, turns: impl IntoIterator<Item = usize>) -> BTreeSet<usize> {
+    pub fn all(&self, events: impl IntoIterator<Item = usize>) -> BTreeSet<usize> {
         let mut all = BTreeSet::new();
-        let mut rest: Vec<usize> = turns.into_iter().collect();
-        while let Some(turn) = rest.pop() {
-            if all.insert(turn) {
-                rest.extend(self.because(turn));
+        let mut pending: Vec<usize> = events.into_iter().collect();
+        while let Some(event) = pending.pop() {
+            if all.insert(event) {
+                pending.extend(self.because(event));
             }
         }
         all
@@ -70,16 +70,16 @@ impl Causes {
     #[must_use]
     pub fn links(&self, lines: &[&[usize]]) -> Vec<Vec<usize>> {
         let places = lines.iter().enumerate();
-        let places = places.flat_map(|(line, turns)| turns.iter().map(move |&turn| (turn, line)));
+        let places = places.flat_map(|(line, events)| events.iter().map(move |&event| (event, line)));
         let places: BTreeMap<usize, usize> = places.collect();
-        let before = |(own, turns): (usize, &&[usize])| {
+        let before = |(own, events): (usize, &&[usize])| {
             let (mut found, mut seen) = (BTreeSet::new(), BTreeSet::new());
-            let mut rest = turns.to_vec();
-            while let Some(turn) = rest.pop() {
-                for &cause in self.because(turn).iter().filter(|&&cause| seen.insert(cause)) {
+            let mut pending = events.to_vec();
+            while let Some(event) = pending.pop() {
+                for &cause in self.because(event).iter().filter(|&&cause| seen.insert(cause)) {
                     match places.get(&cause) {
                         Some(&line) if line != own => drop(found.insert(line)),
-                        _ => rest.push(cause),
+                        _ => pending.push(cause),
                     }
                 }
             }
@@ -88,19 +88,19 @@ impl Causes {
         lines.iter().enumerate().map(before).collect()
     }
 
-    /// Returns the earliest event in the causal history of `turn` that has no cause and is not
+    /// Returns the earliest event in the causal history of `event` that has no cause and is not
     /// external.
     #[must_use]
-    pub fn gap(&self, story: &Story<'_>, turn: usize) -> Option<usize> {
-        let is_gap = |at: &usize| self.because(*at).is_empty() && !story.turns[*at].is_deed();
-        self.all([turn]).into_iter().find(is_gap)
+    pub fn gap(&self, story: &Story<'_>, event: usize) -> Option<usize> {
+        let is_gap = |at: &usize| self.because(*at).is_empty() && !story.turns[*at].is_external();
+        self.all([event]).into_iter().find(is_gap)
     }
 }
 
-impl Turn {
+impl StoryEvent {
     /// Returns true if the event was caused from outside the cluster, which makes it a root cause.
     #[must_use]
-    pub fn is_deed(&self) -> bool {
+    pub fn is_external(&self) -> bool {
         match self.act {
             Act::Typed(_) | Act::Fault(_) | Act::Started(..) | Act::Crashed(_) => true,
             Act::Ended(_, exit) => exit != Some(Exit::Fatal),
@@ -116,7 +116,7 @@ impl Turn {
 struct Tracer<'s> {
     story: &'s Story<'s>,
     view: View,
-    memory: LatestFacts,
+    facts: LatestFacts,
 }
 
 impl Tracer<'_> {
@@ -125,42 +125,42 @@ impl Tracer<'_> {
         self.story.node(name)
     }
 
-    fn causes(&self, turn: &Turn) -> Vec<usize> {
+    fn causes(&self, event: &StoryEvent) -> Vec<usize> {
         // Do not blame the running command if a fault hit the node at the same moment.
-        if let Some(typed) = turn.typed.filter(|_| !self.is_struck(turn)) {
+        if let Some(typed) = event.typed.filter(|_| !self.coincides_with_fault(event)) {
             return vec![typed];
         }
-        match turn.act {
+        match event.act {
             Act::Typed(_) | Act::Fault(_) | Act::Started(..) => Vec::new(),
             Act::Refused(node, ..) => {
-                self.memory.latest_of([Fact::State(node), Fact::Back(node), Fact::Own(node)])
+                self.facts.latest_of([Fact::State(node), Fact::Back(node), Fact::Own(node)])
             }
             Act::Astray { node, ref about, .. } => {
                 let moved = about.iter().chain([&node]).copied().map(Fact::Moved);
-                self.memory.each_of(moved)
+                self.facts.each_of(moved)
             }
-            Act::Crashed(node) => self.death(node, None),
-            Act::Ended(node, exit) => self.death(node, exit),
+            Act::Crashed(node) => self.cause_of_exit(node, None),
+            Act::Ended(node, exit) => self.cause_of_exit(node, exit),
             // State loaded from disk is caused by the process start.
-            Act::Notice(node, _) if turn.is_found => self.memory.each_of([Fact::Back(node)]),
-            Act::Notice(node, notice) => self.of_notice(turn, node, notice),
+            Act::Notice(node, _) if event.is_found => self.facts.each_of([Fact::Back(node)]),
+            Act::Notice(node, notice) => self.of_notice(event, node, notice),
         }
     }
 
     /// Returns true if the event is a process start or exit that coincides with a fault on that
     /// process.
-    fn is_struck(&self, turn: &Turn) -> bool {
-        let struck = turn.act.node().and_then(|node| self.memory.last(Fact::Struck(node)));
-        turn.act.ends_or_begins() && struck.is_some_and(|at| self.story.turns[at].at == turn.at)
+    fn coincides_with_fault(&self, event: &StoryEvent) -> bool {
+        let struck = event.act.node().and_then(|node| self.facts.last(Fact::Killed(node)));
+        event.act.ends_or_begins() && struck.is_some_and(|at| self.story.turns[at].at == event.at)
     }
 
     /// Returns the cause of a process exit: a crash, a fault since its start, an armed crash point,
     /// or a fatal problem with its files.
-    fn death(&self, node: NodeNo, exit: Option<Exit>) -> Vec<usize> {
-        let memory = &self.memory;
-        let crash = memory.last(Fact::Gone(node)).filter(|_| !self.view.node(node).answers());
+    fn cause_of_exit(&self, node: NodeNo, exit: Option<Exit>) -> Vec<usize> {
+        let memory = &self.facts;
+        let crash = memory.last(Fact::Gone(node)).filter(|_| !self.view.node(node).is_responsive());
         let back = memory.last(Fact::Back(node));
-        let struck = memory.last(Fact::Struck(node)).filter(|&struck| back < Some(struck));
+        let struck = memory.last(Fact::Killed(node)).filter(|&struck| back < Some(struck));
         let found = crash.or(struck).or_else(|| memory.last(Fact::Armed(node)));
         match found {
             Some(cause) => vec![cause],
@@ -171,19 +171,19 @@ impl Tracer<'_> {
         }
     }
 
-    fn of_notice(&self, turn: &Turn, node: NodeNo, notice: Notice) -> Vec<usize> {
-        let memory = &self.memory;
+    fn of_notice(&self, event: &StoryEvent, node: NodeNo, notice: Notice) -> Vec<usize> {
+        let memory = &self.facts;
         match notice {
             Notice::Pfail { about, why: Suspicion::Silent { unanswered, .. } } => {
                 let silent = Span::millis(u64::try_from(unanswered.0).unwrap_or(0));
-                let since = Time(turn.at.0.saturating_sub(silent.0));
-                self.find(about).map_or_else(Vec::new, |about| self.silence(node, about, since))
+                let since = Time(event.at.0.saturating_sub(silent.0));
+                self.find(about).map_or_else(Vec::new, |about| self.cause_of_timeout(node, about, since))
             }
             Notice::Pfail { about, .. } | Notice::Fail { about, by: FailEvidence::Inherited } => {
-                self.hearsay(turn, node, about)
+                self.cause_of_learned_failure(event, node, about)
             }
             Notice::Reported { about, by } => {
-                self.find(by).map_or_else(Vec::new, |by| self.first_doubt(by, about))
+                self.find(by).map_or_else(Vec::new, |by| self.first_failure_flag(by, about))
             }
             Notice::Fail { about, by: FailEvidence::Majority { reporters, .. } } => {
                 let reports = self.story.named(reporters).iter();
@@ -192,12 +192,12 @@ impl Tracer<'_> {
             }
             Notice::Fail { about, by: FailEvidence::Message(from) } => match self.find(from) {
                 Some(from) => memory.each_of([Fact::Failure(from, about)]),
-                None => self.hearsay(turn, node, about),
+                None => self.cause_of_learned_failure(event, node, about),
             },
-            Notice::PfailCleared(about) | Notice::FailCleared(about) => self.relief(node, about),
-            Notice::Stalled(_) => self.standstill(node),
-            Notice::State { ok: false, why } => self.refusal(turn, node, why),
-            Notice::State { ok: true, .. } => self.service(node),
+            Notice::PfailCleared(about) | Notice::FailCleared(about) => self.cause_of_clearing(node, about),
+            Notice::Stalled(_) => self.cause_of_stall(node),
+            Notice::State { ok: false, why } => self.cause_of_state_fail(event, node, why),
+            Notice::State { ok: true, .. } => self.cause_of_state_ok(node),
             Notice::Candidate { .. }
             | Notice::DataTooOld { .. }
             | Notice::Election { .. }
@@ -207,15 +207,15 @@ impl Tracer<'_> {
             | Notice::VoteReceived { .. }
             | Notice::Promoted { .. }
             | Notice::Yields(_)
-            | Notice::Migrated { .. } => self.of_succession(node, notice),
-            _ => self.of_belief(turn, node, notice),
+            | Notice::Migrated { .. } => self.of_failover(node, notice),
+            _ => self.of_view_change(event, node, notice),
         }
     }
 
     /// Returns the PFAIL or FAIL event behind a failure flag that the node learned from a peer.
-    fn hearsay(&self, turn: &Turn, node: NodeNo, about: NodeIx) -> Vec<usize> {
-        let from = turn.heard_from.into_iter().chain([node]);
-        let doubts = from.flat_map(|who| [Fact::Failure(who, about), Fact::Suspicion(who, about)]);
-        self.memory.latest_of(doubts)
+    fn cause_of_learned_failure(&self, event: &StoryEvent, node: NodeNo, about: NodeIx) -> Vec<usize> {
+        let from = event.heard_from.into_iter().chain([node]);
+        let failure_flags = from.flat_map(|member| [Fact::Failure(member, about), Fact::Suspicion(member, about)]);
+        self.facts.latest_of(failure_flags)
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::story::timeline::plot::{How, Plot, Return};
+use crate::story::timeline::row::{StopCause, RowContent, StartKind};
 use sim_engine::network::NodeNo;
 use sim_engine::world::view::NodeView;
 use sim_node::wire::packet::Epoch;
@@ -61,7 +61,7 @@ pub enum Activity {
 
 /// A node's status, in order of increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Sign {
+pub enum NodeSymbol {
     /// The process is down or paused.
     Gone,
     Well,
@@ -76,7 +76,7 @@ pub enum Sign {
 /// The content of a node's column in one row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cell {
-    Sign(Sign),
+    Sign(NodeSymbol),
     Word(Activity),
 }
 
@@ -121,80 +121,80 @@ impl Activity {
     }
 }
 
-impl Sign {
-    /// Returns a node's status. Only failures of the peers in `told`, which the timeline mentions,
+impl NodeSymbol {
+    /// Returns a node's status. Only failures of the peers in `shown_failures`, which the timeline mentions,
     /// are considered.
-    pub(super) fn of(its: &NodeView, told: &BTreeSet<NodeIx>) -> Sign {
-        if !its.answers() {
-            Sign::Gone
-        } else if !its.state_ok() {
-            Sign::Refuses
-        } else if told.iter().any(|&about| its.holds_failed(about)) {
-            Sign::HasFailed
-        } else if told.iter().any(|&about| its.suspects(about)) {
-            Sign::Suspects
+    pub(super) fn of(node_view: &NodeView, shown_failures: &BTreeSet<NodeIx>) -> NodeSymbol {
+        if !node_view.is_responsive() {
+            NodeSymbol::Gone
+        } else if !node_view.state_ok() {
+            NodeSymbol::Refuses
+        } else if shown_failures.iter().any(|&about| node_view.marks_failed(about)) {
+            NodeSymbol::HasFailed
+        } else if shown_failures.iter().any(|&about| node_view.suspects(about)) {
+            NodeSymbol::Suspects
         } else {
-            Sign::Well
+            NodeSymbol::Well
         }
     }
 
     #[must_use]
     pub const fn text(self) -> &'static str {
         match self {
-            Sign::Gone => "",
-            Sign::Well => ".",
-            Sign::Suspects => "?",
-            Sign::HasFailed => "F",
-            Sign::Refuses => "!",
+            NodeSymbol::Gone => "",
+            NodeSymbol::Well => ".",
+            NodeSymbol::Suspects => "?",
+            NodeSymbol::HasFailed => "F",
+            NodeSymbol::Refuses => "!",
         }
     }
 }
 
 /// Returns the action of each node that takes part in a row.
-pub(super) fn words(plot: &Plot) -> Vec<(NodeNo, Activity)> {
+pub(super) fn words(content: &RowContent) -> Vec<(NodeNo, Activity)> {
     let all = |nodes: &[NodeNo], word: Activity| nodes.iter().map(|&node| (node, word)).collect();
     let firsts =
         |pairs: &[(NodeNo, NodeNo)], word| pairs.iter().map(|pair| (pair.0, word)).collect();
-    match plot {
-        Plot::Typed(_) | Plot::Disturbed(_) | Plot::Astray { .. } => Vec::new(),
-        Plot::Told(nodes, _) => all(nodes, Activity::Told),
-        Plot::Gone(how, nodes) => {
-            let word = if *how == How::Paused { Activity::Stop } else { Activity::Dead };
+    match content {
+        RowContent::Typed(_) | RowContent::Disturbed(_) | RowContent::Astray { .. } => Vec::new(),
+        RowContent::Told(nodes, _) => all(nodes, Activity::Told),
+        RowContent::Gone(how, nodes) => {
+            let word = if *how == StopCause::Paused { Activity::Stop } else { Activity::Dead };
             nodes.iter().map(|(node, _)| (*node, word)).collect()
         }
-        Plot::Back(Return::Started | Return::Restarted | Return::Resumed, nodes) => {
+        RowContent::Back(StartKind::Started | StartKind::Restarted | StartKind::Resumed, nodes) => {
             all(nodes, Activity::Up)
         }
-        Plot::Suspects { pairs, .. } => firsts(pairs, Activity::Pfail),
-        Plot::Relieved { pairs } => firsts(pairs, Activity::Hears),
-        Plot::Tells { to, tally, .. } => vec![(*to, Activity::Reports(tally.count, tally.needed))],
-        Plot::Decides { node, .. } => vec![(*node, Activity::Fail)],
-        Plot::Hears { nodes, .. } => all(nodes, Activity::Fail),
-        Plot::Refuses(nodes, _) => all(nodes, Activity::Down),
-        Plot::Serves(nodes) | Plot::Begins(nodes) => all(nodes, Activity::Ok),
-        Plot::Waits { node, .. } => vec![(*node, Activity::Waits)],
-        Plot::TooOld { node, .. } => vec![(*node, Activity::No)],
-        Plot::Asks(node, _) => vec![(*node, Activity::Asks)],
-        Plot::Votes { from, .. } => all(from, Activity::Votes),
-        Plot::Denies { from, .. } => all(from, Activity::No),
-        Plot::GivesUp { nodes, .. } => all(nodes, Activity::Lost),
-        Plot::Wins { node, .. } => vec![(*node, Activity::Wins)],
-        Plot::Follows(nodes, _) => all(nodes, Activity::Replica),
-        Plot::Migrates { node, .. } => vec![(*node, Activity::Replica)],
-        Plot::Clears { nodes, .. } => all(nodes, Activity::Clear),
-        Plot::Yields(node, _) => vec![(*node, Activity::Holds)],
-        Plot::Moves { from, to, .. } => {
+        RowContent::Suspects { pairs, .. } => firsts(pairs, Activity::Pfail),
+        RowContent::Relieved { pairs } => firsts(pairs, Activity::Hears),
+        RowContent::Tells { to, tally, .. } => vec![(*to, Activity::Reports(tally.count, tally.needed))],
+        RowContent::Decides { node, .. } => vec![(*node, Activity::Fail)],
+        RowContent::Hears { nodes, .. } => all(nodes, Activity::Fail),
+        RowContent::Refuses(nodes, _) => all(nodes, Activity::Down),
+        RowContent::Serves(nodes) | RowContent::Begins(nodes) => all(nodes, Activity::Ok),
+        RowContent::Waits { node, .. } => vec![(*node, Activity::Waits)],
+        RowContent::TooOld { node, .. } => vec![(*node, Activity::No)],
+        RowContent::Asks(node, _) => vec![(*node, Activity::Asks)],
+        RowContent::Votes { from, .. } => all(from, Activity::Votes),
+        RowContent::Denies { from, .. } => all(from, Activity::No),
+        RowContent::GivesUp { nodes, .. } => all(nodes, Activity::Lost),
+        RowContent::Wins { node, .. } => vec![(*node, Activity::Wins)],
+        RowContent::Follows(nodes, _) => all(nodes, Activity::Replica),
+        RowContent::Migrates { node, .. } => vec![(*node, Activity::Replica)],
+        RowContent::Clears { nodes, .. } => all(nodes, Activity::Clear),
+        RowContent::Yields(node, _) => vec![(*node, Activity::Holds)],
+        RowContent::Moves { from, to, .. } => {
             let from = from.map(|node| (node, Activity::Gives));
             from.into_iter().chain(to.map(|node| (node, Activity::Gets))).collect()
         }
-        Plot::MovesAtOnce { from, to, begins: true, .. } => {
+        RowContent::MovesAtOnce { from, to, begins: true, .. } => {
             vec![(*from, Activity::Gives), (*to, Activity::Gets)]
         }
-        Plot::MovesAtOnce { to, begins: false, .. } => vec![(*to, Activity::No)],
-        Plot::Epoch(node, epoch) => vec![(*node, Activity::Epoch(*epoch))],
-        Plot::Meets(pairs) => firsts(pairs, Activity::Meets),
-        Plot::Forgets(pairs) => firsts(pairs, Activity::Forgets),
-        Plot::Rejects(node, ..) => vec![(*node, Activity::No)],
-        Plot::Flushes(nodes) => all(nodes, Activity::Flush),
+        RowContent::MovesAtOnce { to, begins: false, .. } => vec![(*to, Activity::No)],
+        RowContent::Epoch(node, epoch) => vec![(*node, Activity::Epoch(*epoch))],
+        RowContent::Meets(pairs) => firsts(pairs, Activity::Meets),
+        RowContent::Forgets(pairs) => firsts(pairs, Activity::Forgets),
+        RowContent::Rejects(node, ..) => vec![(*node, Activity::No)],
+        RowContent::Flushes(nodes) => all(nodes, Activity::Flush),
     }
 }

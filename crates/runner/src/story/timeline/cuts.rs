@@ -11,7 +11,7 @@ pub(in crate::story) struct Cuts(BTreeSet<(Site, Site)>);
 
 impl Cuts {
     /// Applies a fault. Returns true if it healed the last remaining cut.
-    pub(in crate::story) fn mends_all(
+    pub(in crate::story) fn apply(
         &mut self,
         fault: &Fault,
         nodes: impl Iterator<Item = NodeNo>,
@@ -22,12 +22,12 @@ impl Cuts {
                 let side = |node| groups.iter().position(|group| group.contains(&node));
                 let nodes: Vec<_> = nodes.map(|node| (node, side(node))).collect();
                 for &(from, here) in &nodes {
-                    let others = nodes.iter().filter(|(_, there)| *there != here);
+                    let others = nodes.iter().filter(|(_, other_group)| *other_group != here);
                     self.0.extend(others.map(|&(to, _)| (Site::Node(from), Site::Node(to))));
                 }
             }
             Fault::Cut(ways) => self.0.extend(ways),
-            Fault::Mend(ways) => self.0.retain(|way| !ways.contains(way)),
+            Fault::Mend(ways) => self.0.retain(|path| !ways.contains(path)),
             Fault::Heal => self.0.clear(),
             _ => return false,
         }

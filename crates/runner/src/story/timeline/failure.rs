@@ -1,44 +1,44 @@
 //! Builds the timeline rows for failure detection.
 
-use crate::story::timeline::plot::{MasterCount, Plot};
-use crate::story::timeline::teller::{Draft, MESSAGE_WINDOW, Teller};
-use crate::story::{Act, Turn};
+use crate::story::timeline::row::{MasterCount, RowContent};
+use crate::story::timeline::builder::{Draft, MESSAGE_WINDOW, TimelineBuilder};
+use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, Suspicion};
 use sim_store::id::NodeIx;
 use sim_store::time::Time;
 
-impl Teller<'_> {
+impl TimelineBuilder<'_> {
     /// Returns true if the node marks the peer as FAIL while handling the same message as event
     /// `at`.
-    pub(super) fn decides(&self, at: usize, node: NodeNo, whom: NodeIx) -> bool {
+    pub(super) fn decides(&self, at: usize, node: NodeNo, peer: NodeIx) -> bool {
         let event = self.story.turns[at].event;
-        let mut rest = self.story.turns[at..].iter().take_while(|turn| turn.event == event);
-        rest.any(|turn| match turn.act {
-            Act::Notice(who, Notice::Fail { about, .. }) => (who, about) == (node, whom),
+        let mut rest = self.story.turns[at..].iter().take_while(|story_event| story_event.event == event);
+        rest.any(|story_event| match story_event.act {
+            Act::Notice(observer, Notice::Fail { about, .. }) => (observer, about) == (node, peer),
             _ => false,
         })
     }
 
-    pub(super) fn has_failed_for_anybody(&self, about: NodeIx) -> bool {
-        self.view.nodes().any(|(_, its)| its.answers() && its.holds_failed(about))
+    pub(super) fn is_marked_failed_anywhere(&self, about: NodeIx) -> bool {
+        self.view.nodes().any(|(_, node_view)| node_view.is_responsive() && node_view.marks_failed(about))
     }
 
     /// Returns the row for a PFAIL. The full timeline omits replicas, because their failure does
     /// not affect availability.
-    pub(super) fn suspects(&mut self, node: NodeNo, about: NodeIx, why: Suspicion) -> Option<Plot> {
+    pub(super) fn suspects(&mut self, node: NodeNo, about: NodeIx, why: Suspicion) -> Option<RowContent> {
         if self.only.is_none() && self.view.node(node).role_of(about) != NodeRole::Master {
             return None;
         }
-        let whom = self.story.node(about)?;
-        let mut others = self.view.nodes().filter(|(_, its)| its.answers());
-        let is_gone = !self.view.node(whom).answers();
-        let is_first = match is_gone {
+        let peer = self.story.node(about)?;
+        let mut others = self.view.nodes().filter(|(_, node_view)| node_view.is_responsive());
+        let is_down = !self.view.node(peer).is_responsive();
+        let is_first = match is_down {
             _ if self.only.is_some() => true,
-            true => !others.any(|(_, its)| its.suspects(about) || its.holds_failed(about)),
-            false => !others.any(|(_, its)| {
-                self.failures.iter().any(|&other| its.suspects(other) || its.holds_failed(other))
+            true => !others.any(|(_, node_view)| node_view.suspects(about) || node_view.marks_failed(about)),
+            false => !others.any(|(_, node_view)| {
+                self.failures.iter().any(|&other| node_view.suspects(other) || node_view.marks_failed(other))
             }),
         };
         self.failures.insert(about);
@@ -46,60 +46,60 @@ impl Teller<'_> {
             Suspicion::Silent { allowed, .. } if is_first => Some(allowed),
             Suspicion::Silent { .. } | Suspicion::Inherited => None,
         };
-        Some(Plot::Suspects { pairs: vec![(node, whom)], allowed })
+        Some(RowContent::Suspects { pairs: vec![(node, peer)], allowed })
     }
 
     pub(super) fn fails(
         &mut self,
         at: usize,
-        turn: &Turn,
+        event: &StoryEvent,
         node: NodeNo,
         about: NodeIx,
         by: FailEvidence,
-    ) -> Option<Plot> {
-        let its = self.view.node(node);
-        let is_told = self.only.is_some()
-            || its.role_of(about) == NodeRole::Master
+    ) -> Option<RowContent> {
+        let node_view = self.view.node(node);
+        let is_shown = self.only.is_some()
+            || node_view.role_of(about) == NodeRole::Master
             || self.failures.contains(&about);
-        let whom = self.story.node(about).filter(|_| is_told)?;
+        let peer = self.story.node(about).filter(|_| is_shown)?;
         self.failures.insert(about);
-        let about = vec![whom];
+        let about = vec![peer];
         let FailEvidence::Majority { reporters, needed } = by else {
-            return Some(Plot::Hears { nodes: vec![node], about, refusing: Vec::new() });
+            return Some(RowContent::Hears { nodes: vec![node], about, refusing: Vec::new() });
         };
         let others = self.only.map(|_| false);
-        let Some(again) = self.known.deciding.get(&at).copied().or(others) else {
-            return Some(Plot::Hears { nodes: vec![node], about, refusing: Vec::new() });
+        let Some(again) = self.hindsight.deciding.get(&at).copied().or(others) else {
+            return Some(RowContent::Hears { nodes: vec![node], about, refusing: Vec::new() });
         };
         let count = self.story.named(reporters).len() as u32;
-        let with_itself = its.role() == NodeRole::Master;
+        let with_itself = node_view.role() == NodeRole::Master;
         let tally = MasterCount { count, needed, with_itself };
         // Valkey needs no failure reports if a different node answers at the address
         // (`other-id-means-fail`).
-        let by = turn.heard_from.filter(|_| count >= needed);
-        Some(Plot::Decides { node, by, about, tally, again, refuses: false })
+        let by = event.heard_from.filter(|_| count >= needed);
+        Some(RowContent::Decides { node, by, about, tally, again, refuses: false })
     }
 
     /// Returns the row for a change to `cluster_state:fail`, unless it can be merged into the FAIL
     /// row that caused it.
-    pub(super) fn refuses(&mut self, now: Time, node: NodeNo, why: Coverage) -> Option<Plot> {
+    pub(super) fn refuses(&mut self, now: Time, node: NodeNo, why: Coverage) -> Option<RowContent> {
         let recent =
             |draft: &&mut Draft| now.since(draft.until) <= MESSAGE_WINDOW && self.only.is_none();
         for draft in self.drafts.iter_mut().rev().take_while(recent) {
-            match &mut draft.plot {
-                Plot::Decides { node: decider, refuses, .. } if *decider == node => {
-                    let its = self.view.node(node);
-                    let has_slots = its.name().is_some_and(|name| its.owns_slots(name));
-                    *refuses = its.role() == NodeRole::Master && has_slots;
+            match &mut draft.content {
+                RowContent::Decides { node: decider, refuses, .. } if *decider == node => {
+                    let node_view = self.view.node(node);
+                    let has_slots = node_view.name().is_some_and(|name| node_view.owns_slots(name));
+                    *refuses = node_view.role() == NodeRole::Master && has_slots;
                     return None;
                 }
-                Plot::Hears { nodes, refusing, .. } if nodes.contains(&node) => {
+                RowContent::Hears { nodes, refusing, .. } if nodes.contains(&node) => {
                     refusing.push(node);
                     return None;
                 }
                 _ => {}
             }
         }
-        Some(Plot::Refuses(vec![node], why))
+        Some(RowContent::Refuses(vec![node], why))
     }
 }

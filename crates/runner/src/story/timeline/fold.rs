@@ -1,91 +1,91 @@
 //! Merges rows in which several nodes take the same action.
 
-use crate::story::timeline::plot::Plot;
+use crate::story::timeline::row::RowContent;
 use sim_engine::network::NodeNo;
 use sim_node::effect::notice::Coverage;
 
-impl Plot {
+impl RowContent {
     /// Merges `new` into this row, or returns it if it does not belong there.
-    pub(super) fn join(&mut self, new: Plot) -> Result<(), Plot> {
+    pub(super) fn join(&mut self, new: RowContent) -> Result<(), RowContent> {
         match (self, new) {
-            (Plot::Told(nodes, order), Plot::Told(more, same)) if *order == same => {
+            (RowContent::Told(nodes, order), RowContent::Told(more, same)) if *order == same => {
                 unite(nodes, more);
             }
-            (Plot::Disturbed(faults), Plot::Disturbed(more)) => faults.extend(more),
-            (Plot::Gone(how, nodes), Plot::Gone(same, more)) if *how == same => nodes.extend(more),
-            (Plot::Back(how, nodes), Plot::Back(same, more)) if *how == same => unite(nodes, more),
-            (Plot::Suspects { pairs, allowed }, Plot::Suspects { pairs: more, allowed: same })
+            (RowContent::Disturbed(faults), RowContent::Disturbed(more)) => faults.extend(more),
+            (RowContent::Gone(how, nodes), RowContent::Gone(same, more)) if *how == same => nodes.extend(more),
+            (RowContent::Back(how, nodes), RowContent::Back(same, more)) if *how == same => unite(nodes, more),
+            (RowContent::Suspects { pairs, allowed }, RowContent::Suspects { pairs: more, allowed: same })
                 if *allowed == same || same.is_none() && starts_alike(pairs, &more) =>
             {
                 unite(pairs, more);
             }
-            (Plot::Forgets(pairs), Plot::Forgets(more))
+            (RowContent::Forgets(pairs), RowContent::Forgets(more))
                 if starts_alike(pairs, &more) || ends_alike(pairs, &more) =>
             {
                 unite(pairs, more);
             }
-            (Plot::Relieved { pairs }, Plot::Relieved { pairs: more })
-            | (Plot::Meets(pairs), Plot::Meets(more)) => unite(pairs, more),
+            (RowContent::Relieved { pairs }, RowContent::Relieved { pairs: more })
+            | (RowContent::Meets(pairs), RowContent::Meets(more)) => unite(pairs, more),
             (
-                Plot::Tells { to, by, about, tally },
-                Plot::Tells { to: same, by: more, about: whom, tally: later },
+                RowContent::Tells { to, by, about, tally },
+                RowContent::Tells { to: same, by: more, about: whom, tally: later },
             ) if *to == same && (*about == whom || *by == more) => {
                 unite(by, more);
                 unite(about, whom);
                 *tally = later;
             }
             (
-                Plot::Decides { node, by, about, refuses, .. },
-                Plot::Decides { node: same, by: from, about: more, refuses: too, .. },
+                RowContent::Decides { node, by, about, refuses, .. },
+                RowContent::Decides { node: same, by: from, about: more, refuses: too, .. },
             ) if *node == same && *by == from => {
                 unite(about, more);
                 *refuses |= too;
             }
             (
-                Plot::Hears { nodes, about, refusing },
-                Plot::Hears { nodes: more, about: whom, refusing: too },
+                RowContent::Hears { nodes, about, refusing },
+                RowContent::Hears { nodes: more, about: whom, refusing: too },
             ) => {
                 unite(nodes, more);
                 unite(about, whom);
                 unite(refusing, too);
             }
-            (Plot::Refuses(nodes, why), Plot::Refuses(more, same)) if alike(*why, same) => {
+            (RowContent::Refuses(nodes, why), RowContent::Refuses(more, same)) if alike(*why, same) => {
                 unite(nodes, more);
             }
-            (Plot::Serves(nodes), Plot::Serves(more))
-            | (Plot::Begins(nodes), Plot::Begins(more))
-            | (Plot::Flushes(nodes), Plot::Flushes(more))
-            | (Plot::GivesUp { nodes, .. }, Plot::GivesUp { nodes: more, .. }) => {
+            (RowContent::Serves(nodes), RowContent::Serves(more))
+            | (RowContent::Begins(nodes), RowContent::Begins(more))
+            | (RowContent::Flushes(nodes), RowContent::Flushes(more))
+            | (RowContent::GivesUp { nodes, .. }, RowContent::GivesUp { nodes: more, .. }) => {
                 unite(nodes, more);
             }
             (
-                Plot::Votes { to, epoch, from, .. },
-                Plot::Votes { to: same, epoch: too, from: more, .. },
+                RowContent::Votes { to, epoch, from, .. },
+                RowContent::Votes { to: same, epoch: too, from: more, .. },
             ) if (*to, *epoch) == (same, too) => unite(from, more),
             (
-                Plot::Denies { to, epoch, from, why, rival },
-                Plot::Denies { to: same, epoch: too, from: more, why: because, rival: other },
+                RowContent::Denies { to, epoch, from, why, rival },
+                RowContent::Denies { to: same, epoch: too, from: more, why: because, rival: other },
             ) if (*to, *epoch, *rival) == (same, too, other)
                 && std::mem::discriminant(why) == std::mem::discriminant(&because) =>
             {
                 unite(from, more);
             }
-            (Plot::Astray { pairs, finds }, Plot::Astray { pairs: more, finds: same })
+            (RowContent::Astray { pairs, finds }, RowContent::Astray { pairs: more, finds: same })
                 if *finds == same =>
             {
                 unite(pairs, more);
             }
-            (Plot::Follows(nodes, master), Plot::Follows(more, same)) if *master == same => {
+            (RowContent::Follows(nodes, master), RowContent::Follows(more, same)) if *master == same => {
                 unite(nodes, more);
             }
-            (Plot::Clears { nodes, about }, Plot::Clears { nodes: more, about: whom }) => {
+            (RowContent::Clears { nodes, about }, RowContent::Clears { nodes: more, about: whom }) => {
                 unite(nodes, more);
                 unite(about, whom);
             }
-            (Plot::Moves { from, to, slots }, Plot::Moves { from: same, to: too, slots: more })
+            (RowContent::Moves { from, to, slots }, RowContent::Moves { from: same, to: too, slots: more })
                 if (*from, *to) == (same, too) =>
             {
-                slots.unite(&more)
+                slots.union_with(&more)
             }
             (_, new) => return Err(new),
         }
@@ -93,32 +93,32 @@ impl Plot {
     }
 
     /// Returns true if this row may skip over `between` to merge with an earlier row.
-    pub(super) fn passes(&self, between: &Plot) -> bool {
+    pub(super) fn may_skip(&self, between: &RowContent) -> bool {
         match self {
-            Plot::Suspects { .. } => {
-                matches!(between, Plot::Tells { .. } | Plot::Decides { .. } | Plot::Hears { .. })
+            RowContent::Suspects { .. } => {
+                matches!(between, RowContent::Tells { .. } | RowContent::Decides { .. } | RowContent::Hears { .. })
             }
-            Plot::Tells { .. } => matches!(between, Plot::Suspects { .. }),
-            Plot::Hears { .. } => matches!(between, Plot::Waits { .. } | Plot::Suspects { .. }),
-            Plot::Votes { .. } => {
-                matches!(between, Plot::Denies { .. } | Plot::Votes { .. } | Plot::Wins { .. })
+            RowContent::Tells { .. } => matches!(between, RowContent::Suspects { .. }),
+            RowContent::Hears { .. } => matches!(between, RowContent::Waits { .. } | RowContent::Suspects { .. }),
+            RowContent::Votes { .. } => {
+                matches!(between, RowContent::Denies { .. } | RowContent::Votes { .. } | RowContent::Wins { .. })
             }
-            Plot::Denies { .. } => matches!(between, Plot::Denies { .. } | Plot::Votes { .. }),
-            Plot::Serves(_)
-            | Plot::Begins(_)
-            | Plot::Clears { .. }
-            | Plot::Follows(..)
-            | Plot::Relieved { .. } => {
+            RowContent::Denies { .. } => matches!(between, RowContent::Denies { .. } | RowContent::Votes { .. }),
+            RowContent::Serves(_)
+            | RowContent::Begins(_)
+            | RowContent::Clears { .. }
+            | RowContent::Follows(..)
+            | RowContent::Relieved { .. } => {
                 matches!(
                     between,
-                    Plot::Serves(_)
-                        | Plot::Clears { .. }
-                        | Plot::Follows(..)
-                        | Plot::Relieved { .. }
-                        | Plot::Hears { .. }
+                    RowContent::Serves(_)
+                        | RowContent::Clears { .. }
+                        | RowContent::Follows(..)
+                        | RowContent::Relieved { .. }
+                        | RowContent::Hears { .. }
                 )
             }
-            Plot::Moves { .. } => matches!(between, Plot::Moves { .. }),
+            RowContent::Moves { .. } => matches!(between, RowContent::Moves { .. }),
             _ => false,
         }
     }

@@ -9,27 +9,27 @@ mod cells;
 pub(super) mod cuts;
 mod failure;
 mod fold;
-pub(super) mod foresight;
-mod interference;
-mod plot;
+pub(super) mod annotations;
+mod faults;
+mod row;
 pub(super) mod sentence;
 mod service;
-pub(super) mod teller;
+pub(super) mod builder;
 
-pub use cells::{Activity, Cell, Sign};
-pub use plot::{Found, How, MasterCount, Plot, Return};
+pub use cells::{Activity, Cell, NodeSymbol};
+pub use row::{Occupant, StopCause, MasterCount, RowContent, StartKind};
 pub use sentence::was_never_linked;
 pub use service::SlotsOutage;
 
 use crate::story::Story;
-use crate::story::telling::Names;
-use crate::story::timeline::foresight::Foresight;
-use crate::story::timeline::sentence::Speaker;
+use crate::story::narration::Names;
+use crate::story::timeline::annotations::Hindsight;
+use crate::story::timeline::sentence::RowFormatter;
 use crate::story::timeline::service::SlotOutages;
-use crate::story::timeline::teller::Teller;
+use crate::story::timeline::builder::TimelineBuilder;
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
-use sim_engine::world::served::{Holding, served, served_by};
+use sim_engine::world::served::{PausedMasters, served, served_by};
 use sim_node::effect::notice::NodeRole;
 use sim_store::time::Time;
 
@@ -62,7 +62,7 @@ pub struct Line {
     /// The time of the row's last event.
     pub until: Time,
     /// The structured content of the row.
-    pub plot: Plot,
+    pub plot: RowContent,
     /// The row's description.
     pub text: String,
     /// The cell for each node, indexed by node number.
@@ -88,52 +88,52 @@ impl Line {
 impl Timeline {
     #[must_use]
     pub fn of(story: &Story<'_>) -> Timeline {
-        let known = Foresight::of(story);
-        let mut teller = Teller::new(story, &known, None);
+        let hindsight = Hindsight::of(story);
+        let mut builder = TimelineBuilder::new(story, &hindsight, None);
         let mut opening = None;
         let mut outages = SlotOutages::new(Time::ZERO);
-        for (at, turn) in story.turns.iter().enumerate() {
-            if at == known.first {
-                opening = Some(teller.view.clone());
-                outages = SlotOutages::new(turn.at);
+        for (at, event) in story.turns.iter().enumerate() {
+            if at == hindsight.first {
+                opening = Some(builder.view.clone());
+                outages = SlotOutages::new(event.at);
             }
-            teller.tell(at, turn);
-            if at >= known.first && turn.act.may_change_service() {
-                let now = served(&teller.view, &teller.holding, turn.at);
-                let unheld = served_by(&teller.view);
-                outages.change(turn.at, &now, unheld.len() > now.len());
+            builder.push(at, event);
+            if at >= hindsight.first && event.act.may_change_service() {
+                let now = served(&builder.view, &builder.holding, event.at);
+                let unheld = served_by(&builder.view);
+                outages.change(event.at, &now, unheld.len() > now.len());
             }
         }
-        let opening = opening.unwrap_or_else(|| teller.view.clone());
-        let zero = known.zero(story);
+        let opening = opening.unwrap_or_else(|| builder.view.clone());
+        let zero = hindsight.zero(story);
         let (outages, only_held) = outages.end(story.ended);
         let names = Names::of(&story.plan.roster);
         let shards = shards(story, &opening);
-        let lines = lines(story, &names, opening, &teller);
+        let lines = lines(story, &names, opening, &builder);
         Timeline { names, zero, shards, lines, outages, only_held }
     }
 }
 
 /// Describes each row and computes the cluster's state after it.
-fn lines(story: &Story<'_>, names: &Names, mut view: View, teller: &Teller<'_>) -> Vec<Line> {
-    let speaker = Speaker { names, roster: &story.plan.roster };
-    let mut holding = Holding::new();
-    let line = |draft: &teller::Draft| {
-        match draft.plot {
-            Plot::Yields(node, _) => {
+fn lines(story: &Story<'_>, names: &Names, mut view: View, builder: &TimelineBuilder<'_>) -> Vec<Line> {
+    let formatter = RowFormatter { names, roster: &story.plan.roster };
+    let mut holding = PausedMasters::new();
+    let line = |draft: &builder::Draft| {
+        match draft.content {
+            RowContent::Yields(node, _) => {
                 holding.insert(node, draft.at);
             }
-            Plot::Wins { .. } => holding.clear(),
+            RowContent::Wins { .. } => holding.clear(),
             _ => {}
         }
-        let (told, meanwhile): (Vec<usize>, Vec<usize>) =
-            draft.turns.iter().partition(|&&at| story.turns[at].at <= draft.until);
-        told.iter().for_each(|&at| story.turns[at].act.show_to(&mut view));
+        let (described, meanwhile): (Vec<usize>, Vec<usize>) =
+            draft.events.iter().partition(|&&at| story.turns[at].at <= draft.until);
+        described.iter().for_each(|&at| story.turns[at].act.apply_to(&mut view));
         let then = served(&view, &holding, draft.until).len();
-        meanwhile.iter().for_each(|&at| story.turns[at].act.show_to(&mut view));
-        let sign = |node| Cell::Sign(Sign::of(view.node(node), &teller.failures));
+        meanwhile.iter().for_each(|&at| story.turns[at].act.apply_to(&mut view));
+        let sign = |node| Cell::Sign(NodeSymbol::of(view.node(node), &builder.failures));
         let mut cells: Vec<Cell> = story.plan.roster.all().map(sign).collect();
-        for (node, word) in cells::words(&draft.plot) {
+        for (node, word) in cells::words(&draft.content) {
             if let Some(cell) = cells.get_mut(node.index()) {
                 *cell = Cell::Word(word);
             }
@@ -141,17 +141,17 @@ fn lines(story: &Story<'_>, names: &Names, mut view: View, teller: &Teller<'_>) 
         Line {
             at: draft.at,
             until: draft.until,
-            text: speaker.sentence(&draft.plot),
-            plot: draft.plot.clone(),
+            text: formatter.sentence(&draft.content),
+            plot: draft.content.clone(),
             cells,
             // A notice can lag behind its effect while the node saves nodes.conf, so use the higher
             // count.
             served: served(&view, &holding, draft.until).len().max(then),
-            told: draft.told.clone(),
-            turns: draft.turns.clone(),
+            told: draft.described.clone(),
+            turns: draft.events.clone(),
         }
     };
-    teller.drafts.iter().map(line).collect()
+    builder.drafts.iter().map(line).collect()
 }
 
 /// Groups nodes into shards. A node without a known master forms its own shard.

@@ -1,59 +1,59 @@
 //! Turns the content of a timeline row into a sentence.
 
-use crate::story::telling::{Names, count, millis, slots, the_slots, verb};
-use crate::story::timeline::plot::{MasterCount, Plot, Return};
+use crate::story::narration::{Names, count, millis, slots, the_slots, verb};
+use crate::story::timeline::row::{MasterCount, RowContent, StartKind};
 use sim_engine::network::NodeNo;
-use sim_node::effect::notice::{Coverage, Denial, Order};
+use sim_node::effect::notice::{Coverage, Denial, AdminCommand};
 use sim_scenario::roster::Roster;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
 /// Formats timeline rows using the display names of the nodes.
-pub(in crate::story) struct Speaker<'a> {
+pub(in crate::story) struct RowFormatter<'a> {
     pub(in crate::story) names: &'a Names,
     pub(in crate::story) roster: &'a Roster,
 }
 
-impl Speaker<'_> {
+impl RowFormatter<'_> {
     pub(super) fn name(&self, node: NodeNo) -> &str {
         self.names.of_node(node)
     }
 
     /// Returns the description of a row.
-    pub(in crate::story) fn sentence(&self, plot: &Plot) -> String {
+    pub(in crate::story) fn sentence(&self, content: &RowContent) -> String {
         let list = |nodes: &[NodeNo]| self.names.list(nodes);
-        match plot {
-            Plot::Typed(command) => shortened(command),
-            Plot::Told(nodes, order) => {
+        match content {
+            RowContent::Typed(command) => shortened(command),
+            RowContent::Told(nodes, order) => {
                 let receive = verb(nodes.len(), "receives", "receive");
                 format!("{} {receive} CLUSTER {}", list(nodes), command(*order))
             }
-            Plot::Disturbed(faults) => self.disturbed(faults),
-            Plot::Gone(how, nodes) => self.gone(*how, nodes),
-            Plot::Back(how, nodes) => {
+            RowContent::Disturbed(faults) => self.disturbed(faults),
+            RowContent::Gone(how, nodes) => self.stopped(*how, nodes),
+            RowContent::Back(how, nodes) => {
                 let one = nodes.len();
                 let what = match how {
-                    Return::Started => verb(one, "starts", "start"),
-                    Return::Restarted => verb(one, "restarts", "restart"),
-                    Return::Resumed => verb(one, "resumes (SIGCONT)", "resume (SIGCONT)"),
+                    StartKind::Started => verb(one, "starts", "start"),
+                    StartKind::Restarted => verb(one, "restarts", "restart"),
+                    StartKind::Resumed => verb(one, "resumes (SIGCONT)", "resume (SIGCONT)"),
                 };
                 format!("{} {what}", list(nodes))
             }
-            Plot::Suspects { pairs, allowed } => self.suspects(pairs, *allowed),
-            Plot::Relieved { pairs } => {
+            RowContent::Suspects { pairs, allowed } => self.suspects(pairs, *allowed),
+            RowContent::Relieved { pairs } => {
                 let (nodes, about) = ends(pairs);
-                let hear = verb(nodes.len(), "reaches", "reach");
+                let reach = verb(nodes.len(), "reaches", "reach");
                 if nodes.len() > 1 && about.iter().all(|node| nodes.contains(node)) {
                     return format!("{} reach each other again", list(&nodes));
                 }
-                format!("{} {hear} {} again", list(&nodes), self.names.all(&about, "or"))
+                format!("{} {reach} {} again", list(&nodes), self.names.all(&about, "or"))
             }
-            Plot::Tells { to, by, about, tally } => {
+            RowContent::Tells { to, by, about, tally } => {
                 let reports = verb(by.len() * about.len(), "a failure report", "failure reports");
                let (to, tally) = (self.name(*to), tally_text(*tally, " needed"));
                format!("{to} gets {reports} for {} from {}: {tally}", list(about), list(by))
             }
-            Plot::Decides { node, by, about, tally, again, refuses } => {
+            RowContent::Decides { node, by, about, tally, again, refuses } => {
                 let then = match refuses {
                     true => format!("; {} refuses clients", self.name(*node)),
                     false => String::new(),
@@ -66,18 +66,18 @@ impl Speaker<'_> {
                let tally = tally_text(*tally, "");
                format!("{node} marks {about} as FAIL: a {report} from {by} completes the quorum ({tally}){then}")
             }
-            Plot::Hears { nodes, about, refusing } => self.heard(nodes, about, refusing),
-            Plot::Refuses(nodes, why) => {
+            RowContent::Hears { nodes, about, refusing } => self.recovered(nodes, about, refusing),
+            RowContent::Refuses(nodes, why) => {
                 let refuse = verb(nodes.len(), "refuses", "refuse");
                 format!("{} {refuse} clients: {}", list(nodes), self.reason(*why, nodes.len()))
             }
-            Plot::Begins(nodes) => {
+            RowContent::Begins(nodes) => {
                 format!("{} {} serving clients", list(nodes), verb(nodes.len(), "starts", "start"))
             }
-            Plot::Serves(nodes) => {
+            RowContent::Serves(nodes) => {
                 format!("{} {} clients again", list(nodes), verb(nodes.len(), "serves", "serve"))
             }
-            Plot::Waits { node, delay, rank } => {
+            RowContent::Waits { node, delay, rank } => {
                 let why = match rank {
                     0 => String::new(),
                     1 => " (1 replica has more data)".to_owned(),
@@ -86,63 +86,63 @@ impl Speaker<'_> {
                 let delay = millis(*delay);
                 format!("{} schedules an election in {delay}, rank {rank}{why}", self.name(*node))
             }
-            Plot::TooOld { node, age, .. } if was_never_linked(*age) => {
+            RowContent::TooOld { node, age, .. } if was_never_linked(*age) => {
                 format!("{} cannot fail over: it has never synced with its master", self.name(*node))
             }
-            Plot::TooOld { node, age, allowed } => format!(
+            RowContent::TooOld { node, age, allowed } => format!(
                 "{} cannot fail over: its data is {} old, and the limit is {}",
                 self.name(*node),
                 millis(*age),
                 millis(*allowed)
             ),
-            Plot::Asks(node, epoch) => {
+            RowContent::Asks(node, epoch) => {
                 format!("{} requests votes in epoch {epoch}", self.name(*node))
             }
-            Plot::Votes { to, from, needed, .. } => {
+            RowContent::Votes { to, from, needed, .. } => {
                 let votes = verb(from.len(), "votes", "vote");
                 let noun = verb(from.len(), "vote", "votes");
                 let tally = format!("{} {noun}, {needed} needed", from.len());
                 format!("{} {votes} for {}: {tally}", list(from), self.name(*to))
             }
-            Plot::Denies { to, from, why, rival, .. } => {
+            RowContent::Denies { to, from, why, rival, .. } => {
                 let (to, why) = (self.name(*to), self.denial(*why, *rival, from.len()));
                 let vote = verb(from.len(), "refuses to vote", "refuse to vote");
                 format!("{} {vote} for {to}: {why}", list(from))
             }
-            Plot::GivesUp { nodes, votes, needed } => match nodes.as_slice() {
+            RowContent::GivesUp { nodes, votes, needed } => match nodes.as_slice() {
                 [one] => {
                     let votes = format!("{votes} of the {needed} votes needed");
                     format!("{} loses the election: timed out with {votes}", self.name(*one))
                 }
                 _ => format!("{} lose the election: timed out without a majority", list(nodes)),
             },
-            Plot::Wins { node, slots: taken, epoch, elected } => {
+            RowContent::Wins { node, slots: taken, epoch, elected } => {
                 let (node, slots) = (self.name(*node), slots(taken));
                 match elected {
                     true => format!("{node} is promoted to master of {slots} in epoch {epoch}"),
                     false => format!("{node} takes over {slots} without an election, in epoch {epoch}"),
                 }
             }
-            Plot::Follows(nodes, master) => match nodes.len() {
+            RowContent::Follows(nodes, master) => match nodes.len() {
                 1 => format!("{} becomes a replica of {}", list(nodes), self.name(*master)),
                 _ => format!("{} become replicas of {}", list(nodes), self.name(*master)),
             },
-            Plot::Migrates { node, from, to } => format!(
+            RowContent::Migrates { node, from, to } => format!(
                 "{} migrates from {} to the orphaned master {}",
                 self.name(*node),
                 self.name(*from),
                 self.name(*to)
             ),
-            Plot::Clears { nodes, about } => {
+            RowContent::Clears { nodes, about } => {
                 let clear = verb(nodes.len(), "clears", "clear");
                 format!("{} {clear} FAIL for {}", list(nodes), list(about))
             }
-            Plot::Yields(node, to) => {
+            RowContent::Yields(node, to) => {
                 let (node, to) = (self.name(*node), self.name(*to));
                 format!("{node} pauses writes until {to} has caught up")
             }
-            Plot::Moves { from, to, slots } => self.moves(*from, *to, slots),
-            Plot::MovesAtOnce { from, to, slots, begins } => {
+            RowContent::Moves { from, to, slots } => self.moves(*from, *to, slots),
+            RowContent::MovesAtOnce { from, to, slots, begins } => {
                 let (from, to) = (self.name(*from), self.name(*to));
                 let what = format!("{} {}", count(slots), verb((*slots).into(), "slot", "slots"));
                 match begins {
@@ -150,21 +150,21 @@ impl Speaker<'_> {
                     false => format!("{to} fails to import {what} from {from}"),
                 }
             }
-            Plot::Epoch(node, epoch) => format!("{} gets config epoch {epoch}", self.name(*node)),
-            Plot::Meets(pairs) => self.meets(pairs),
-            Plot::Forgets(pairs) => {
+            RowContent::Epoch(node, epoch) => format!("{} gets config epoch {epoch}", self.name(*node)),
+            RowContent::Meets(pairs) => self.meets(pairs),
+            RowContent::Forgets(pairs) => {
                 let (nodes, about) = ends(pairs);
                 let forget = verb(nodes.len(), "forgets", "forget");
                 format!("{} {forget} {}", list(&nodes), list(&about))
             }
-            Plot::Rejects(node, command, error) => {
+            RowContent::Rejects(node, command, error) => {
                 format!("{} rejects {}: {error}", self.name(*node), shortened(command))
             }
-            Plot::Flushes(nodes) => {
+            RowContent::Flushes(nodes) => {
                 let delete = verb(nodes.len(), "deletes all its keys", "delete all their keys");
                 format!("{} {delete}", list(nodes))
             }
-            Plot::Astray { pairs, finds } => self.astray(pairs, *finds),
+            RowContent::Astray { pairs, finds } => self.stale_addresses(pairs, *finds),
         }
     }
 
@@ -173,16 +173,16 @@ impl Speaker<'_> {
         if pairs.iter().any(|&(one, other)| pairs.contains(&(other, one))) {
             return "each side flags the other as PFAIL".to_owned();
         }
-        let suspect = verb(nodes.len(), "flags", "flag");
+        let flag = verb(nodes.len(), "flags", "flag");
         let why = allowed.map(|allowed| format!(": no reply for {}", millis(allowed)));
         let about = match about.len() {
             0..=4 => self.names.all(&about, if nodes.len() == 1 { "and" } else { "or" }),
             others => format!("{others} masters"),
         };
-        format!("{} {suspect} {about} as PFAIL{}", self.names.list(&nodes), why.unwrap_or_default())
+        format!("{} {flag} {about} as PFAIL{}", self.names.list(&nodes), why.unwrap_or_default())
     }
 
-    fn heard(&self, nodes: &[NodeNo], about: &[NodeNo], refusing: &[NodeNo]) -> String {
+    fn recovered(&self, nodes: &[NodeNo], about: &[NodeNo], refusing: &[NodeNo]) -> String {
         let subject = match nodes.len() {
             1 => format!("{} also marks", self.names.list(nodes)),
             2 => format!("{} also mark", self.names.list(nodes)),
@@ -313,20 +313,20 @@ pub(super) fn ends(pairs: &[(NodeNo, NodeNo)]) -> (Vec<NodeNo>, Vec<NodeNo>) {
 }
 
 /// Returns the CLUSTER subcommand for an admin action.
-fn command(order: Order) -> &'static str {
+fn command(order: AdminCommand) -> &'static str {
     match order {
-        Order::Meet => "MEET",
-        Order::Forget(_) => "FORGET",
-        Order::Reset => "RESET",
-        Order::Replicate => "REPLICATE",
-        Order::FailOver => "FAILOVER",
-        Order::ForceFailOver => "FAILOVER FORCE",
-        Order::TakeOver => "FAILOVER TAKEOVER",
-        Order::ChangeSlots => "ADDSLOTS or DELSLOTS",
-        Order::Import(_) | Order::Migrate(_) | Order::Close(_) | Order::GiveSlot(..) => "SETSLOT",
-        Order::ChangeEpoch => "BUMPEPOCH or SET-CONFIG-EPOCH",
-        Order::ImportSlots => "MIGRATION IMPORT",
-        Order::ExportSlots => "MIGRATESLOTS",
-        Order::CancelMigrations => "MIGRATION CANCEL or CANCELSLOTMIGRATIONS",
+        AdminCommand::Meet => "MEET",
+        AdminCommand::Forget(_) => "FORGET",
+        AdminCommand::Reset => "RESET",
+        AdminCommand::Replicate => "REPLICATE",
+        AdminCommand::FailOver => "FAILOVER",
+        AdminCommand::ForceFailOver => "FAILOVER FORCE",
+        AdminCommand::TakeOver => "FAILOVER TAKEOVER",
+        AdminCommand::ChangeSlots => "ADDSLOTS or DELSLOTS",
+        AdminCommand::Import(_) | AdminCommand::Migrate(_) | AdminCommand::Close(_) | AdminCommand::GiveSlot(..) => "SETSLOT",
+        AdminCommand::ChangeEpoch => "BUMPEPOCH or SET-CONFIG-EPOCH",
+        AdminCommand::ImportSlots => "MIGRATION IMPORT",
+        AdminCommand::ExportSlots => "MIGRATESLOTS",
+        AdminCommand::CancelMigrations => "MIGRATION CANCEL or CANCELSLOTMIGRATIONS",
     }
 }

@@ -67,7 +67,7 @@ impl SlotOutages {
         for ((time, lasts), slots) in out {
             match outages.last_mut() {
                 Some(longer) if longer.lasts == lasts && is_alike(longer.time, time) => {
-                    longer.slots.unite(&slots);
+                    longer.slots.union_with(&slots);
                 }
                 _ => outages.push(SlotsOutage { slots, time, lasts }),
             }

@@ -13,7 +13,7 @@ use sim_store::time::{Span, Time};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Absence {
     /// The event that started the period.
-    pub(super) gone: usize,
+    pub(super) start_event: usize,
     pub(super) from: Time,
     /// The end time, if the period ended.
     pub(super) to: Option<Time>,
@@ -44,17 +44,17 @@ impl Absence {
 }
 
 /// Returns a node's absences within a range of events.
-pub(super) fn absences(story: &Story<'_>, node: NodeNo, turns: Range<usize>) -> Vec<Absence> {
+pub(super) fn absences(story: &Story<'_>, node: NodeNo, events: Range<usize>) -> Vec<Absence> {
     let (mut found, mut cuts) = (Vec::new(), Cuts::default());
     let (mut away, mut cut): (Option<Absence>, Option<Absence>) = (None, None);
-    let end = turns.end;
-    for (at, turn) in story.turns[..end].iter().enumerate() {
+    let end = events.end;
+    for (at, event) in story.turns[..end].iter().enumerate() {
         let begin =
-            |is_cut| Absence { gone: at, from: turn.at, to: None, back: None, is_cut, next: end };
-        let over = |absence| Absence { to: Some(turn.at), back: Some(at), ..absence };
-        match turn.act {
-            Act::Ended(who, _) | Act::Crashed(who) | Act::Fault(Fault::Pause(who))
-                if who == node =>
+            |is_cut| Absence { start_event: at, from: event.at, to: None, back: None, is_cut, next: end };
+        let over = |absence| Absence { to: Some(event.at), back: Some(at), ..absence };
+        match event.act {
+            Act::Ended(affected, _) | Act::Crashed(affected) | Act::Fault(Fault::Pause(affected))
+                if affected == node =>
             {
                 away = away.or_else(|| Some(begin(false)));
             }
@@ -62,10 +62,10 @@ pub(super) fn absences(story: &Story<'_>, node: NodeNo, turns: Range<usize>) -> 
                 found.extend(away.take().map(over));
             }
             Act::Notice(who, Notice::Asleep(span)) if who == node => {
-                found.push(Absence { to: Some(turn.at + span), ..begin(false) });
+                found.push(Absence { to: Some(event.at + span), ..begin(false) });
             }
             Act::Fault(ref fault) => {
-                cuts.mends_all(fault, story.plan.roster.all());
+                cuts.apply(fault, story.plan.roster.all());
                 match cuts.is_cut_off(node) {
                     true => cut = cut.or_else(|| Some(begin(true))),
                     false => found.extend(cut.take().map(over)),
@@ -75,11 +75,11 @@ pub(super) fn absences(story: &Story<'_>, node: NodeNo, turns: Range<usize>) -> 
         }
     }
     found.extend(away.into_iter().chain(cut));
-    found.retain(|absence| absence.back.is_none_or(|back| back >= turns.start));
-    found.sort_by_key(|absence| absence.gone);
+    found.retain(|absence| absence.back.is_none_or(|back| back >= events.start));
+    found.sort_by_key(|absence| absence.start_event);
     for at in 0..found.len() {
         let is_later = |later: &&Absence| found[at].to.is_some_and(|to| later.from >= to);
-        if let Some(next) = found[at + 1..].iter().find(is_later).map(|later| later.gone) {
+        if let Some(next) = found[at + 1..].iter().find(is_later).map(|later| later.start_event) {
             found[at].next = next;
         }
     }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::story::timeline::Plot;
-use crate::story::timeline::sentence::Speaker;
-use crate::story::timeline::teller::{Draft, Teller};
-use crate::story::why::Inquirer;
+use crate::story::timeline::RowContent;
+use crate::story::timeline::sentence::RowFormatter;
+use crate::story::timeline::builder::{Draft, TimelineBuilder};
+use crate::story::why::Explainer;
 use sim_store::time::Time;
 
 /// The maximum number of rows in an explanation.
@@ -25,31 +25,31 @@ pub struct Reason {
 
 /// The causal history of a set of events.
 pub(super) struct Chain<'i, 's> {
-    inquirer: &'i Inquirer<'s>,
-    turns: BTreeSet<usize>,
+    explainer: &'i Explainer<'s>,
+    events: BTreeSet<usize>,
     drafts: Vec<Draft>,
     /// The direct causes of each row, as row indices.
     links: Vec<Vec<usize>>,
 }
 
 impl<'i, 's> Chain<'i, 's> {
-    pub(super) fn of(inquirer: &'i Inquirer<'s>, targets: &[usize]) -> Chain<'i, 's> {
-        let turns = inquirer.causes.all(targets.iter().copied());
-        let mut teller = Teller::new(inquirer.story, &inquirer.known, Some(&turns));
-        for (at, turn) in inquirer.story.turns.iter().enumerate() {
-            teller.tell(at, turn);
+    pub(super) fn of(explainer: &'i Explainer<'s>, targets: &[usize]) -> Chain<'i, 's> {
+        let events = explainer.causes.all(targets.iter().copied());
+        let mut builder = TimelineBuilder::new(explainer.story, &explainer.hindsight, Some(&events));
+        for (at, event) in explainer.story.turns.iter().enumerate() {
+            builder.push(at, event);
         }
-        let mut drafts = std::mem::take(&mut teller.drafts);
-        drop(teller);
+        let mut drafts = std::mem::take(&mut builder.drafts);
+        drop(builder);
         shorten(&mut drafts);
-        let lines: Vec<&[usize]> = drafts.iter().map(|draft| draft.told.as_slice()).collect();
-        let links = inquirer.causes.links(&lines);
-        Chain { inquirer, turns, drafts, links }
+        let lines: Vec<&[usize]> = drafts.iter().map(|draft| draft.described.as_slice()).collect();
+        let links = explainer.causes.links(&lines);
+        Chain { explainer, events, drafts, links }
     }
 
     /// Returns the most recent direct cause of the targets, phrased to follow "because".
     pub(super) fn nearest(&self, targets: &[usize]) -> Option<String> {
-        let is_target = |draft: &Draft| draft.told.iter().any(|turn| targets.contains(turn));
+        let is_target = |draft: &Draft| draft.described.iter().any(|event| targets.contains(event));
         let target = self.drafts.iter().rposition(is_target);
         let parent = target.and_then(|target| self.links[target].last());
         let before = || self.drafts.iter().rfind(|draft| !is_target(draft));
@@ -62,12 +62,12 @@ impl<'i, 's> Chain<'i, 's> {
     }
 
     pub(super) fn turns(&self) -> &BTreeSet<usize> {
-        &self.turns
+        &self.events
     }
 
     fn text(&self, draft: &Draft) -> String {
-        let (names, roster) = (&self.inquirer.names, &self.inquirer.story.plan.roster);
-        Speaker { names, roster }.sentence(&draft.plot)
+        let (names, roster) = (&self.explainer.names, &self.explainer.story.plan.roster);
+        RowFormatter { names, roster }.sentence(&draft.content)
     }
 
     pub(super) fn reasons(&self) -> Vec<Reason> {
@@ -84,19 +84,19 @@ impl<'i, 's> Chain<'i, 's> {
 /// Drops the least important rows until at most `LINES_MAX` remain. The first and last rows are
 /// always kept.
 fn shorten(drafts: &mut Vec<Draft>) {
-    type Kind = fn(&Plot) -> bool;
+    type Kind = fn(&RowContent) -> bool;
     let kinds: [Kind; 6] = [
-        |plot| matches!(plot, Plot::Tells { .. }),
-        |plot| matches!(plot, Plot::Waits { .. }),
-        |plot| matches!(plot, Plot::Suspects { allowed: None, .. }),
-        |plot| matches!(plot, Plot::Asks(..) | Plot::Hears { .. } | Plot::Relieved { .. }),
-        |plot| matches!(plot, Plot::Votes { .. } | Plot::Clears { .. }),
+        |content| matches!(content, RowContent::Tells { .. }),
+        |content| matches!(content, RowContent::Waits { .. }),
+        |content| matches!(content, RowContent::Suspects { allowed: None, .. }),
+        |content| matches!(content, RowContent::Asks(..) | RowContent::Hears { .. } | RowContent::Relieved { .. }),
+        |content| matches!(content, RowContent::Votes { .. } | RowContent::Clears { .. }),
         |_| true,
     ];
     for is_minor in kinds {
         let mut at = 1;
         while drafts.len() > LINES_MAX && at + 1 < drafts.len() {
-            if is_minor(&drafts[at].plot) {
+            if is_minor(&drafts[at].content) {
                 drafts.remove(at);
             } else {
                 at += 1;

@@ -1,40 +1,40 @@
 //! Describes conditions in plain English.
 
-use crate::story::why::Inquirer;
-use sim_scenario::condition::{Condition, Sight, State};
+use crate::story::why::Explainer;
+use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_scenario::step::Step;
 
-impl Inquirer<'_> {
+impl Explainer<'_> {
     /// Returns a sentence stating that a condition holds or does not hold.
     pub(super) fn condition(&self, condition: &Condition, holds: bool) -> String {
         let name = |node| self.names.of_node(node);
         match condition {
             Condition::Not(inner) => self.condition(inner, !holds),
-            Condition::Sees(node, whom, sight) => {
-                let (node, whom, is_itself) = (name(*node), name(*whom), node == whom);
-                let (is, is_not) = match sight {
-                    Sight::Fail => ("has * marked as FAIL", "does not have * marked as FAIL"),
-                    Sight::Pfail => ("has * flagged as PFAIL", "does not have * flagged as PFAIL"),
-                    Sight::Ok => ("sees * as healthy", "does not see * as healthy"),
-                    Sight::Connected => ("has a link to *", "has no link to *"),
-                    Sight::Disconnected => ("has no link to *", "has a link to *"),
-                    Sight::Handshake => ("is in a handshake with *", "is not in a handshake with *"),
-                    Sight::Master if is_itself => ("is a master", "is not a master"),
-                    Sight::Replica if is_itself => ("is a replica", "is not a replica"),
-                    Sight::Master => ("sees * as a master", "does not see * as a master"),
-                    Sight::Replica => ("sees * as a replica", "does not see * as a replica"),
-                    Sight::ReplicaOf(master) => {
+            Condition::Sees(node, whom, status) => {
+                let (node, peer, is_itself) = (name(*node), name(*whom), node == whom);
+                let (is, is_not) = match status {
+                    PeerStatus::Fail => ("has * marked as FAIL", "does not have * marked as FAIL"),
+                    PeerStatus::Pfail => ("has * flagged as PFAIL", "does not have * flagged as PFAIL"),
+                    PeerStatus::Ok => ("sees * as healthy", "does not see * as healthy"),
+                    PeerStatus::Connected => ("has a link to *", "has no link to *"),
+                    PeerStatus::Disconnected => ("has no link to *", "has a link to *"),
+                    PeerStatus::Handshake => ("is in a handshake with *", "is not in a handshake with *"),
+                    PeerStatus::Master if is_itself => ("is a master", "is not a master"),
+                    PeerStatus::Replica if is_itself => ("is a replica", "is not a replica"),
+                    PeerStatus::Master => ("sees * as a master", "does not see * as a master"),
+                    PeerStatus::Replica => ("sees * as a replica", "does not see * as a replica"),
+                    PeerStatus::ReplicaOf(master) => {
                         let role = format!("a replica of {}", name(*master));
                         return match (is_itself, holds) {
                             (true, true) => format!("{node} is {role}"),
                             (true, false) => format!("{node} is not {role}"),
-                            (false, true) => format!("{node} sees {whom} as {role}"),
-                            (false, false) => format!("{node} does not see {whom} as {role}"),
+                            (false, true) => format!("{node} sees {peer} as {role}"),
+                            (false, false) => format!("{node} does not see {peer} as {role}"),
                         };
                     }
-                    Sight::Unknown => ("does not know *", "knows *"),
+                    PeerStatus::Unknown => ("does not know *", "knows *"),
                 };
-                format!("{node} {}", if holds { is } else { is_not }.replace('*', whom))
+                format!("{node} {}", if holds { is } else { is_not }.replace('*', peer))
             }
             Condition::State(node, state) => match (*state == State::Ok) == holds {
                 true => format!("{} serves clients", name(*node)),

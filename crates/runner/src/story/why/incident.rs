@@ -1,10 +1,10 @@
 //! Explains cluster-wide events, such as a node being marked as FAIL or a failover.
 
-use crate::story::telling;
+use crate::story::narration;
 use crate::story::why::absence::absences;
-use crate::story::why::no_failover::Hindrance;
-use crate::story::why::{Answer, Inquirer, NoAnswer};
-use crate::story::{Act, Turn};
+use crate::story::why::no_failover::Blocker;
+use crate::story::why::{Answer, Explainer, NoAnswer};
+use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::FailEvidence;
@@ -25,15 +25,15 @@ pub enum Incident {
     FailedMigration(Option<NodeNo>),
 }
 
-impl Inquirer<'_> {
+impl Explainer<'_> {
     /// Explains why an incident happened, or why not if it never did.
     pub(super) fn happened(
         &self,
         incident: Incident,
         at: Option<Time>,
     ) -> Result<Answer, NoAnswer> {
-        let Some(turn) = self.turn_with(incident, at) else { return self.missing(incident, at) };
-        let Act::Notice(node, notice) = self.story.turns[turn].act else {
+        let Some(event) = self.find_incident(incident, at) else { return self.missing(incident, at) };
+        let Act::Notice(node, notice) = self.story.turns[event].act else {
             return self.missing(incident, at);
         };
         let name = |node| self.names.of_node(node);
@@ -47,35 +47,35 @@ impl Inquirer<'_> {
                 format!("{about} is marked as FAIL")
             }
             Notice::Slots { from: Some(from), to, .. } => {
-                let slots = telling::the_slots(&self.moved(turn, from, to));
+                let slots = narration::the_slots(&self.moved(event, from, to));
                 let to = to.and_then(|to| self.story.node(to)).map_or("no node", name);
                 let from = self.story.node(from).map_or("a node", name);
                 format!("{to} gets {slots} from {from}")
             }
             Notice::SlotMigration { from, to, slots, .. } => {
                 let [from, to] = [from, to].map(|end| self.story.node(end).map_or("a node", name));
-                format!("{to} fails to import {} slots from {from}", telling::count(slots))
+                format!("{to} fails to import {} slots from {from}", narration::count(slots))
             }
             _ => return self.missing(incident, at),
         };
-        let mut answer = self.answer(claim, &[turn]);
-        answer.from = Some(self.story.turns[turn].at);
+        let mut answer = self.answer(claim, &[event]);
+        answer.from = Some(self.story.turns[event].at);
         answer.is_moment = true;
         Ok(answer)
     }
 
     /// Returns the first event that matches the incident or, if a time is given, the last one up to
     /// that time.
-    fn turn_with(&self, incident: Incident, until: Option<Time>) -> Option<usize> {
+    fn find_incident(&self, incident: Incident, until: Option<Time>) -> Option<usize> {
         let story = self.story;
-        let is_it = |turn: &Turn| match (incident, &turn.act) {
+        let is_match = |event: &StoryEvent| match (incident, &event.act) {
             (
                 Incident::Failure(node),
                 Act::Notice(_, Notice::Fail { about, by: FailEvidence::Majority { .. } }),
             ) => story.node(*about) == Some(node),
             (Incident::Failover(None), Act::Notice(_, Notice::Promoted { .. })) => true,
-            (Incident::Failover(Some(node)), Act::Notice(heir, Notice::Promoted { over, .. })) => {
-                *heir == node || story.node(*over) == Some(node)
+            (Incident::Failover(Some(node)), Act::Notice(successor, Notice::Promoted { over, .. })) => {
+                *successor == node || story.node(*over) == Some(node)
             }
             (
                 Incident::SlotsLost(node),
@@ -90,8 +90,8 @@ impl Inquirer<'_> {
             ) => node.is_none_or(|_| [*from, *to].map(|end| story.node(end)).contains(&node)),
             _ => false,
         };
-        let mut all = (self.known.first..story.turns.len())
-            .filter(|&at| !story.turns[at].is_found && is_it(&story.turns[at]));
+        let mut all = (self.hindsight.first..story.turns.len())
+            .filter(|&at| !story.turns[at].is_found && is_match(&story.turns[at]));
         match until {
             Some(until) => all.take_while(|&at| story.turns[at].at <= until).last(),
             None => all.next(),
@@ -99,11 +99,11 @@ impl Inquirer<'_> {
     }
 
     /// Returns all slots that moved between two nodes from event `since` onwards.
-    fn moved(&self, since: usize, giver: NodeIx, taker: Option<NodeIx>) -> SlotSet {
+    fn moved(&self, since: usize, source: NodeIx, target: Option<NodeIx>) -> SlotSet {
         let mut slots = SlotSet::default();
-        for turn in &self.story.turns[since..] {
-            if let Act::Notice(_, Notice::Slots { first, last, from, to }) = turn.act
-                && (from, to) == (Some(giver), taker)
+        for event in &self.story.turns[since..] {
+            if let Act::Notice(_, Notice::Slots { first, last, from, to }) = event.act
+                && (from, to) == (Some(source), target)
             {
                 slots.insert_run(first, last);
             }
@@ -114,21 +114,21 @@ impl Inquirer<'_> {
     /// Explains why an incident did not happen.
     pub(super) fn missing(&self, incident: Incident, at: Option<Time>) -> Result<Answer, NoAnswer> {
         let until = at.unwrap_or(self.story.ended);
-        let end = self.story.turns.partition_point(|turn| turn.at <= until);
-        if let Some(turn) = self.turn_with(incident, at)
+        let end = self.story.turns.partition_point(|event| event.at <= until);
+        if let Some(event) = self.find_incident(incident, at)
             && let Ok(Answer { claim, from, .. }) = self.happened(incident, at)
         {
-            if let Some(answer) = self.delayed(turn) {
+            if let Some(answer) = self.delayed(event) {
                 return Ok(answer);
             }
             let after = from.unwrap_or(self.zero).since(self.zero).as_millis();
             let message = format!("{claim} at +{}.{:03}s", after / 1_000, after % 1_000);
-            let asked = match incident {
+            let suggestion = match incident {
                 Incident::Failure(node) => format!("why did {} fail?", self.names.of_node(node)),
                 Incident::Failover(None) => "why was there a failover?".to_owned(),
                 Incident::Failover(Some(node)) => {
                     let name = self.names.of_node(node);
-                    match self.story.turns[turn].act.node() == Some(node) {
+                    match self.story.turns[event].act.node() == Some(node) {
                         true => format!("why did {name} take over?"),
                         false => format!("why was {name} replaced?"),
                     }
@@ -138,7 +138,7 @@ impl Inquirer<'_> {
                 }
                 Incident::FailedMigration(_) => "why did the migration fail?".to_owned(),
             };
-            return Err(NoAnswer { message, hint: format!("ask \"{asked}\"") });
+            return Err(NoAnswer { message, hint: format!("ask \"{suggestion}\"") });
         }
         let name = |node| self.names.of_node(node);
         let (claim, obstacle) = match incident {
@@ -147,12 +147,12 @@ impl Inquirer<'_> {
                 (claim, self.no_failure(node, end))
             }
             Incident::Failover(node) => {
-                let Some(master) = self.left_alone(node, end) else {
+                let Some(master) = self.unreplaced_master(node, end) else {
                     let message = "no master was down or partitioned in this run".to_owned();
                     let hint = "run `sim timeline` to see what happened".to_owned();
                     return Err(NoAnswer { message, hint });
                 };
-                self.no_heir(master, end)
+                self.why_not_replaced(master, end)
             }
             Incident::SlotsLost(node) => {
                 let message = format!("{} did not lose any slots in this run", name(node));
@@ -165,7 +165,7 @@ impl Inquirer<'_> {
                 return Err(NoAnswer { message, hint });
             }
         };
-        let Hindrance { because, turns } = obstacle;
+        let Blocker { because, events: turns } = obstacle;
         let mut answer = self.answer(claim, &turns);
         answer.because = because.or(answer.because);
         Ok(answer)
@@ -173,13 +173,13 @@ impl Inquirer<'_> {
 
     /// Explains why a promoted replica did not take over sooner, if something blocked it.
     fn delayed(&self, promoted: usize) -> Option<Answer> {
-        let Turn { at, act: Act::Notice(heir, Notice::Promoted { .. }), .. } =
+        let StoryEvent { at, act: Act::Notice(successor, Notice::Promoted { .. }), .. } =
             self.story.turns[promoted]
         else {
             return None;
         };
-        let Hindrance { because, turns } = self.earlier_obstacle(heir, promoted)?;
-        let claim = format!("{} does not take over", self.names.of_node(heir));
+        let Blocker { because, events: turns } = self.earlier_obstacle(successor, promoted)?;
+        let claim = format!("{} does not take over", self.names.of_node(successor));
         let mut answer = self.answer(claim, &turns);
         answer.because = because.or(answer.because);
         answer.to = Some(at);
@@ -188,15 +188,15 @@ impl Inquirer<'_> {
 
     /// Selects the master for a "why no failover" question: the given node, its master if it is a
     /// replica, or by default the master that was absent longest.
-    fn left_alone(&self, node: Option<NodeNo>, end: usize) -> Option<NodeNo> {
+    fn unreplaced_master(&self, node: Option<NodeNo>, end: usize) -> Option<NodeNo> {
         if let Some(node) = node {
             return Some(self.master_of(node, end).unwrap_or(node));
         }
-        let view = self.view_before(self.known.first.min(end));
+        let view = self.view_before(self.hindsight.first.min(end));
         let masters =
-            view.nodes().filter(|(_, its)| its.name().is_some_and(|it| its.owns_slots(it)));
+            view.nodes().filter(|(_, node_view)| node_view.name().is_some_and(|it| node_view.owns_slots(it)));
         let time = |master: NodeNo| {
-            let all = absences(self.story, master, self.known.first.min(end)..end);
+            let all = absences(self.story, master, self.hindsight.first.min(end)..end);
             let lengths = all.iter().map(|absence| absence.length(self.story.ended));
             lengths.max()
         };

@@ -1,24 +1,24 @@
 //! Explains lost writes, using the cause that the workload's audit recorded for each.
 
-use crate::story::telling::Names;
-use crate::story::why::{Answer, Inquirer, NoAnswer, Reason};
-use crate::story::{Act, Turn};
+use crate::story::narration::Names;
+use crate::story::why::{Answer, Explainer, NoAnswer, Reason};
+use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Cause, Loss};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
 
-impl Inquirer<'_> {
+impl Explainer<'_> {
     /// Explains the first lost write, optionally restricted to one key.
     pub(super) fn lost(&self, key: Option<&str>) -> Result<Answer, NoAnswer> {
         let losses = || {
             let all = self.story.workloads.iter();
-            all.flat_map(|its| {
-                its.losses.iter().map(move |loss| (loss, its.events[loss.event].cause))
+            all.flat_map(|node_view| {
+                node_view.losses.iter().map(move |loss| (loss, node_view.events[loss.event].cause))
             })
         };
-        let is_meant = |(loss, _): &(&Loss, Cause)| key.is_none_or(|key| loss.key == key);
-        let Some((loss, cause)) = losses().find(is_meant) else {
+        let is_match = |(loss, _): &(&Loss, Cause)| key.is_none_or(|key| loss.key == key);
+        let Some((loss, cause)) = losses().find(is_match) else {
             let key =
                 key.map_or_else(|| "no write".to_owned(), |key| format!("no write to `{key}`"));
             let mut others: Vec<String> =
@@ -32,34 +32,34 @@ impl Inquirer<'_> {
             let hint = format!("{hint}{}", others.join(", "));
             return Err(NoAnswer { message: format!("{key} was lost in this run"), hint });
         };
-        let mut answer = self.answer(self.loss(loss), &self.takers(cause));
-        answer.because = Some(taker(&self.names, cause, "it"));
+        let mut answer = self.answer(self.loss(loss), &self.loss_events(cause));
+        answer.because = Some(describe_loss(&self.names, cause, "it"));
         if let Some((at, by)) = loss.acknowledged {
             let text = format!("{} acknowledges the write", self.names.of_node(by));
-            let place = answer.reasons.partition_point(|reason| reason.at <= at);
-            answer.reasons.insert(place, Reason { at, until: at, text, after: Vec::new() });
+            let index = answer.reasons.partition_point(|reason| reason.at <= at);
+            answer.reasons.insert(index, Reason { at, until: at, text, after: Vec::new() });
             for reason in &mut answer.reasons {
-                reason.after.iter_mut().filter(|it| **it >= place).for_each(|it| *it += 1);
+                reason.after.iter_mut().filter(|it| **it >= index).for_each(|it| *it += 1);
             }
         }
         Ok(answer)
     }
 
     /// Returns the events that correspond to the cause of a loss.
-    fn takers(&self, cause: Cause) -> Vec<usize> {
+    fn loss_events(&self, cause: Cause) -> Vec<usize> {
         let last = |fits: &dyn Fn(NodeNo, Notice) -> bool| {
-            self.story.turns.iter().rposition(|turn| match turn.act {
+            self.story.turns.iter().rposition(|event| match event.act {
                 Act::Notice(node, notice) => fits(node, notice),
                 _ => false,
             })
         };
-        let promoted = |heir: NodeNo, number: u64| {
+        let promoted = |successor: NodeNo, number: u64| {
             last(&|node, notice| match notice {
-                Notice::Promoted { epoch, .. } => node == heir && epoch.0 == number,
+                Notice::Promoted { epoch, .. } => node == successor && epoch.0 == number,
                 _ => false,
             })
         };
-        let turns = match cause {
+        let events = match cause {
             Cause::Failover { heir, epoch, .. } => [promoted(heir, epoch), None],
             Cause::Merge { master, heir, epoch, .. } => {
                 let follows = last(&|node, notice| match notice {
@@ -72,19 +72,19 @@ impl Inquirer<'_> {
             }
             Cause::Restart(back) => {
                 let started =
-                    |turn: &Turn| matches!(turn.act, Act::Started(node, _) if node == back);
+                    |event: &StoryEvent| matches!(event.act, Act::Started(node, _) if node == back);
                 let started = self.story.turns.iter().rposition(started);
-                let gone = self.story.turns[..started.unwrap_or(0)].iter().rposition(|turn| {
-                    matches!(turn.act, Act::Ended(node, _) | Act::Crashed(node) if node == back)
+                let ended = self.story.turns[..started.unwrap_or(0)].iter().rposition(|event| {
+                    matches!(event.act, Act::Ended(node, _) | Act::Crashed(node) if node == back)
                 });
-                [gone, started]
+                [ended, started]
             }
             Cause::Flush(by) => {
                 [last(&|node, notice| node == by && notice == Notice::Flushed), None]
             }
             Cause::Unseen(_) => [None, None],
         };
-        turns.into_iter().flatten().collect()
+        events.into_iter().flatten().collect()
     }
 
     fn loss(&self, loss: &Loss) -> String {
@@ -97,7 +97,7 @@ impl Inquirer<'_> {
 }
 
 /// Describes the cause of a loss. `it` is the pronoun for the lost writes.
-pub(in crate::story) fn taker(names: &Names, cause: Cause, it: &str) -> String {
+pub(in crate::story) fn describe_loss(names: &Names, cause: Cause, it: &str) -> String {
     let name = |node: NodeNo| names.of_node(node);
     match cause {
         Cause::Failover { heir, .. } => format!("{} was promoted without {it}", name(heir)),

@@ -12,8 +12,8 @@ mod incident;
 mod loss;
 mod no_failover;
 mod outage;
-mod plain;
-mod prompts;
+mod natural_language;
+mod suggestions;
 mod question;
 mod reason;
 mod subject;
@@ -22,23 +22,23 @@ mod votes;
 
 pub use chain::Reason;
 pub use incident::Incident;
-pub(in crate::story) use loss::taker;
-pub use prompts::{Prompt, prompts};
+pub(in crate::story) use loss::describe_loss;
+pub use suggestions::{Prompt, prompts};
 pub use question::{FORMS, Question};
 pub use subject::Subject;
 
 use std::collections::BTreeMap;
 
-use crate::story::telling::Names;
-use crate::story::timeline::foresight::Foresight;
+use crate::story::narration::Names;
+use crate::story::timeline::annotations::Hindsight;
 use crate::story::why::chain::Chain;
-use crate::story::why::no_failover::Hindrance;
-use crate::story::why::target::{Spell, obstacles, similar, spells, turn_of};
-use crate::story::{Act, Causes, Story, Turn};
-use sim_engine::invariants::Breach;
+use crate::story::why::no_failover::Blocker;
+use crate::story::why::target::{ConditionInterval, obstacles, similar, intervals, triggering_event};
+use crate::story::{Act, Causes, Story, StoryEvent};
+use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
-use sim_scenario::condition::{Condition, Sight, State};
+use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_store::time::{EventId, Time};
 
 /// The answer to a `sim why` question.
@@ -73,10 +73,10 @@ pub struct NoAnswer {
 }
 
 /// Answers questions about a recorded run.
-pub(super) struct Inquirer<'s> {
+pub(super) struct Explainer<'s> {
     pub(super) story: &'s Story<'s>,
     pub(super) causes: Causes,
-    pub(super) known: Foresight,
+    pub(super) hindsight: Hindsight,
     pub(super) names: Names,
     pub(super) zero: Time,
 }
@@ -84,7 +84,7 @@ pub(super) struct Inquirer<'s> {
 /// Returns the origin of all printed times.
 #[must_use]
 pub fn zero(story: &Story<'_>) -> Time {
-    Foresight::of(story).zero(story)
+    Hindsight::of(story).zero(story)
 }
 
 /// Answers a question about the given time or, by default, about its first occurrence.
@@ -96,22 +96,22 @@ pub fn answer(
     question: &Question,
     at: Option<Time>,
 ) -> Result<Answer, NoAnswer> {
-    let inquirer = Inquirer::new(story);
+    let explainer = Explainer::new(story);
     match question {
-        Question::Why(subject) => inquirer.why(subject, at),
-        Question::WhyNot(subject) => inquirer.why_not(subject, at),
-        Question::Incident(incident) => inquirer.happened(*incident, at),
-        Question::Missing(incident) => inquirer.missing(*incident, at),
-        Question::Lost(key) => inquirer.lost(key.as_deref()),
-        Question::Refused(node, command) => inquirer.refused(Some(*node), command, at),
-        Question::Refusal => inquirer.refused(None, "", at),
+        Question::Why(subject) => explainer.why(subject, at),
+        Question::WhyNot(subject) => explainer.why_not(subject, at),
+        Question::Incident(incident) => explainer.happened(*incident, at),
+        Question::Missing(incident) => explainer.missing(*incident, at),
+        Question::Lost(key) => explainer.lost(key.as_deref()),
+        Question::Refused(node, command) => explainer.refused(Some(*node), command, at),
+        Question::Refusal => explainer.refused(None, "", at),
         Question::Broken(invariant) => {
-            let breaches = story.breaches.iter();
-            match breaches.clone().find(|breach| breach.invariant == *invariant) {
-                Some(breach) => Ok(inquirer.broken(breach)),
+            let violations = story.breaches.iter();
+            match violations.clone().find(|violation| violation.invariant == *invariant) {
+                Some(violation) => Ok(explainer.violated(violation)),
                 None => {
                     let broken: Vec<String> =
-                        breaches.map(|breach| format!("`broken {}`", breach.invariant)).collect();
+                        violations.map(|violation| format!("`broken {}`", violation.invariant)).collect();
                     let hint = match broken.is_empty() {
                         true => "no invariant was violated in this run".to_owned(),
                         false => format!("you can ask about: {}", broken.join(", ")),
@@ -125,18 +125,18 @@ pub fn answer(
 
 /// Explains an invariant violation.
 #[must_use]
-pub fn of_breach(story: &Story<'_>, breach: &Breach) -> Answer {
-    Inquirer::new(story).broken(breach)
+pub fn of_violation(story: &Story<'_>, violation: &Violation) -> Answer {
+    Explainer::new(story).violated(violation)
 }
 
-impl<'s> Inquirer<'s> {
-    fn new(story: &'s Story<'s>) -> Inquirer<'s> {
-        let known = Foresight::of(story);
-        Inquirer {
+impl<'s> Explainer<'s> {
+    fn new(story: &'s Story<'s>) -> Explainer<'s> {
+        let hindsight = Hindsight::of(story);
+        Explainer {
             story,
             causes: Causes::of(story),
-            zero: known.zero(story),
-            known,
+            zero: hindsight.zero(story),
+            hindsight,
             names: Names::of(&story.plan.roster),
         }
     }
@@ -158,113 +158,113 @@ impl<'s> Inquirer<'s> {
     }
 
     fn why(&self, subject: &Subject, at: Option<Time>) -> Result<Answer, NoAnswer> {
-        let spells = spells(self.story);
-        let so = spells.iter().filter(|spell| spell.holds);
-        let meant = match at {
-            Some(at) => so.clone().find(|spell| spell.lasts_at(at)),
+        let intervals = intervals(self.story);
+        let matching = intervals.iter().filter(|interval| interval.holds);
+        let selected = match at {
+            Some(at) => matching.clone().find(|interval| interval.lasts_at(at)),
             None => {
-                let begun = so.clone().find(|spell| self.has_begun(spell));
+                let begun = matching.clone().find(|interval| self.has_begun(interval));
                 begun
-                    .or_else(|| so.clone().find(|spell| spell.lasts_at(self.zero)))
-                    .or(so.clone().next_back())
+                    .or_else(|| matching.clone().find(|interval| interval.lasts_at(self.zero)))
+                    .or(matching.clone().next_back())
             }
         };
-        let Some(spell) = meant else { return Err(self.never(subject, at, so.clone().next())) };
-        Ok(self.of_spell(subject, spell))
+        let Some(interval) = selected else { return Err(self.never(subject, at, matching.clone().next())) };
+        Ok(self.of_interval(subject, interval))
     }
 
     fn why_not(&self, subject: &Subject, at: Option<Time>) -> Result<Answer, NoAnswer> {
-        let spells = spells(self.story);
-        let not_so = spells.iter().filter(|spell| !spell.holds);
-        let meant = match at {
-            Some(at) => not_so.clone().find(|spell| spell.lasts_at(at)),
-            None => not_so.clone().find(|spell| spell.to.is_none_or(|to| to > self.zero)),
+        let intervals = intervals(self.story);
+        let matching = intervals.iter().filter(|interval| !interval.holds);
+        let selected = match at {
+            Some(at) => matching.clone().find(|interval| interval.lasts_at(at)),
+            None => matching.clone().find(|interval| interval.to.is_none_or(|to| to > self.zero)),
         };
-        let Some(spell) = meant else { return Err(self.always(subject, at)) };
-        if let Some(Hindrance { because, turns }) = self.lost_master(subject, spell) {
+        let Some(interval) = selected else { return Err(self.always(subject, at)) };
+        if let Some(Blocker { because, events: turns }) = self.lost_master(subject, interval) {
             let mut answer = self.answer(self.claim(subject, false), &turns);
             answer.because = because;
-            answer.from = spell.turn.map(|_| spell.from).filter(|&from| from > self.zero);
-            answer.to = spell.to;
-            answer.notes = self.notes(&turns, spell);
+            answer.from = interval.events_before.map(|_| interval.from).filter(|&from| from > self.zero);
+            answer.to = interval.to;
+            answer.notes = self.notes(&turns, interval);
             return Ok(answer);
         }
-        if self.has_begun(spell) {
-            return Ok(self.of_spell(subject, spell));
+        if self.has_begun(interval) {
+            return Ok(self.of_interval(subject, interval));
         }
         let claim = self.claim(subject, false);
-        let Hindrance { because, turns: targets } = self.obstacle(subject, spell);
-        let hindrance = because.or_else(|| self.too_few(&targets)).or_else(|| self.rival(&targets));
-        let next = spells.iter().find(|next| Some(next.from) == spell.to);
-        let change = next.and_then(|next| turn_of(self, subject, next, next.turn?));
+        let Blocker { because, events: targets } = self.obstacle(subject, interval);
+        let obstacle = because.or_else(|| self.too_few(&targets)).or_else(|| self.rival(&targets));
+        let next = intervals.iter().find(|next| Some(next.from) == interval.to);
+        let change = next.and_then(|next| triggering_event(self, subject, next, next.events_before?));
         let mut answer = match change {
             // Nothing blocked it; it simply had not happened yet.
-            Some(change) if hindrance.is_none() && self.are_suspicions(&targets) => {
+            Some(change) if obstacle.is_none() && self.are_suspicions(&targets) => {
                 Answer { because: None, ..self.answer(claim, &[change]) }
             }
             _ => self.answer(claim, &targets),
         };
-        answer.because = hindrance.or(answer.because);
-        answer.to = spell.to;
+        answer.because = obstacle.or(answer.because);
+        answer.to = interval.to;
         Ok(answer)
     }
 
     /// Returns true if the interval started with or after the first fault or command.
-    fn has_begun(&self, spell: &Spell) -> bool {
-        spell.from >= self.zero && spell.turn.is_some_and(|turns| turns > self.known.first)
+    fn has_begun(&self, interval: &ConditionInterval) -> bool {
+        interval.from >= self.zero && interval.events_before.is_some_and(|events| events > self.hindsight.first)
     }
 
     /// Returns what prevented the subject from becoming true during the interval.
-    fn obstacle(&self, subject: &Subject, spell: &Spell) -> Hindrance {
-        let until = spell.to.unwrap_or(self.story.ended);
-        let end = self.story.turns.partition_point(|turn| turn.at <= until);
+    fn obstacle(&self, subject: &Subject, interval: &ConditionInterval) -> Blocker {
+        let until = interval.to.unwrap_or(self.story.ended);
+        let end = self.story.turns.partition_point(|event| event.at <= until);
         let found = match subject {
-            Subject::Condition(condition) if spell.to.is_none() => match condition {
-                Condition::Sees(_, heir, Sight::Master) | Condition::SlotOwner(_, Some(heir)) => {
-                    self.no_failover(*heir, end)
+            Subject::Condition(condition) if interval.to.is_none() => match condition {
+                Condition::Sees(_, successor, PeerStatus::Master) | Condition::SlotOwner(_, Some(successor)) => {
+                    self.no_failover(*successor, end)
                 }
-                Condition::Sees(_, whom, Sight::Fail) => Some(self.no_failure(*whom, end)),
+                Condition::Sees(_, whom, PeerStatus::Fail) => Some(self.no_failure(*whom, end)),
                 _ => None,
             },
             _ => None,
         };
-        found.unwrap_or_else(|| Hindrance { because: None, turns: obstacles(self, subject, until) })
+        found.unwrap_or_else(|| Blocker { because: None, events: obstacles(self, subject, until) })
     }
 
     /// Explains why an interval started.
-    fn of_spell(&self, subject: &Subject, spell: &Spell) -> Answer {
-        let turn = spell.turn.and_then(|turn| turn_of(self, subject, spell, turn));
+    fn of_interval(&self, subject: &Subject, interval: &ConditionInterval) -> Answer {
+        let event = interval.events_before.and_then(|event| triggering_event(self, subject, interval, event));
         let targets = match subject {
-            Subject::Condition(Condition::Cluster(_)) => self.with_its_like(turn),
-            _ => turn.into_iter().collect(),
+            Subject::Condition(Condition::Cluster(_)) => self.with_other_exits(event),
+            _ => event.into_iter().collect(),
         };
-        let mut answer = self.answer(self.claim(subject, spell.holds), &targets);
+        let mut answer = self.answer(self.claim(subject, interval.holds), &targets);
         let is_service =
             matches!(subject, Subject::Condition(Condition::State(..) | Condition::Cluster(_)));
-        if let Some(turn) = turn.filter(|_| is_service) {
-            let started = self.has_just_started(&answer.claim, turn);
+        if let Some(event) = event.filter(|_| is_service) {
+            let started = self.has_just_started(&answer.claim, event);
             answer.because = started.or(answer.because);
         }
-        answer.from = spell.turn.map(|_| spell.from);
-        answer.to = spell.to;
-        answer.notes = self.notes(&targets, spell);
+        answer.from = interval.events_before.map(|_| interval.from);
+        answer.to = interval.to;
+        answer.notes = self.notes(&targets, interval);
         answer
     }
 
     /// Returns the event and, if it is a process exit, the exits of all other nodes that are down.
     /// The last exit alone does not explain why a whole cluster is down.
-    fn with_its_like(&self, turn: Option<usize>) -> Vec<usize> {
-        let Some(turn) = turn else { return Vec::new() };
-        let turns = &self.story.turns;
-        if !turns[turn].act.ends() {
-            return vec![turn];
+    fn with_other_exits(&self, event: Option<usize>) -> Vec<usize> {
+        let Some(event) = event else { return Vec::new() };
+        let events = &self.story.turns;
+        if !events[event].act.ends() {
+            return vec![event];
         }
         let mut last = BTreeMap::new();
-        let ends_or_begins = |(_, its): &(usize, &Turn)| its.act.ends_or_begins();
-        for (at, its) in turns[..=turn].iter().enumerate().filter(ends_or_begins) {
-            last.insert(its.act.node(), at);
+        let ends_or_begins = |(_, entry): &(usize, &StoryEvent)| entry.act.ends_or_begins();
+        for (at, entry) in events[..=event].iter().enumerate().filter(ends_or_begins) {
+            last.insert(entry.act.node(), at);
         }
-        let mut ended: Vec<usize> = last.into_values().filter(|&at| turns[at].act.ends()).collect();
+        let mut ended: Vec<usize> = last.into_values().filter(|&at| events[at].act.ends()).collect();
         ended.sort_unstable();
         ended
     }
@@ -277,7 +277,7 @@ impl<'s> Inquirer<'s> {
             subject,
             Subject::Condition(Condition::Cluster(State::Ok) | Condition::State(_, State::Ok))
         );
-        let (text, asked) = (self.claim(subject, true), self.question_about(subject));
+        let (text, question_text) = (self.claim(subject, true), self.question_about(subject));
         let (message, hint) = match (subject, at) {
             (Subject::Condition(Condition::Cluster(State::Ok)), None) => {
                 ("the cluster was never down in this run".to_owned(), format!("{text}; {LOOK}"))
@@ -285,10 +285,10 @@ impl<'s> Inquirer<'s> {
             (_, Some(_)) if is_serving => (format!("{text} at that time"), LOOK.to_owned()),
             (_, None) if is_serving => (format!("{text} throughout the run"), LOOK.to_owned()),
             (_, Some(_)) => {
-                (format!("{text} at that time"), format!("ask \"{asked}\" to see why"))
+                (format!("{text} at that time"), format!("ask \"{question_text}\" to see why"))
             }
             (_, None) => {
-                (format!("{text} throughout the run"), format!("ask \"{asked}\" to see why"))
+                (format!("{text} throughout the run"), format!("ask \"{question_text}\" to see why"))
             }
         };
         NoAnswer { message, hint }
@@ -296,7 +296,7 @@ impl<'s> Inquirer<'s> {
 
     /// Builds the error for a "why" question about something that was never true, or not at the
     /// given time.
-    fn never(&self, subject: &Subject, at: Option<Time>, other: Option<&Spell>) -> NoAnswer {
+    fn never(&self, subject: &Subject, at: Option<Time>, other: Option<&ConditionInterval>) -> NoAnswer {
         let text = self.claim(subject, false);
         match (at, other) {
             (Some(_), Some(spell)) => {
@@ -310,8 +310,8 @@ impl<'s> Inquirer<'s> {
                     true => "run `sim timeline` to see what happened".to_owned(),
                     false => format!("you can ask about: {}", others.join(", ")),
                 };
-                let asked = self.question_about(subject);
-                let hint = format!("ask \"not {asked}\" to see why; {others}");
+                let question_text = self.question_about(subject);
+                let hint = format!("ask \"not {question_text}\" to see why; {others}");
                 NoAnswer { message: format!("{text} at any time in this run"), hint }
             }
         }
@@ -326,17 +326,17 @@ impl<'s> Inquirer<'s> {
     ) -> Result<Answer, NoAnswer> {
         let from = at.unwrap_or(Time::ZERO);
         let begins = |text: &str| text.to_lowercase().starts_with(&command.to_lowercase());
-        let refused = self.story.turns.iter().enumerate().filter_map(|(turn, it)| match &it.act {
-            Act::Refused(by, text, error) if it.at >= from => Some((turn, *by, text, error)),
+        let refused = self.story.turns.iter().enumerate().filter_map(|(event, it)| match &it.act {
+            Act::Refused(by, text, error) if it.at >= from => Some((event, *by, text, error)),
             _ => None,
         });
-        let is_meant = |by: NodeNo, text: &str| node.is_none_or(|node| by == node) && begins(text);
-        if let Some((turn, by, text, error)) =
-            refused.clone().find(|(_, by, text, _)| is_meant(*by, text))
+        let is_match = |by: NodeNo, text: &str| node.is_none_or(|node| by == node) && begins(text);
+        if let Some((event, by, text, error)) =
+            refused.clone().find(|(_, by, text, _)| is_match(*by, text))
         {
             let name = self.names.of_node(by);
-            let mut answer = self.answer(format!("{name} refused {text} ({error})"), &[turn]);
-            answer.from = Some(self.story.turns[turn].at);
+            let mut answer = self.answer(format!("{name} refused {text} ({error})"), &[event]);
+            answer.from = Some(self.story.turns[event].at);
             answer.is_moment = true;
             return Ok(answer);
         }
@@ -354,35 +354,35 @@ impl<'s> Inquirer<'s> {
         Err(NoAnswer { message: format!("{name} did not refuse {what}"), hint })
     }
 
-    fn broken(&self, breach: &Breach) -> Answer {
-        let turns = || self.story.turns.iter().enumerate();
-        let is_about = |act: &Act| act.node().is_none_or(|node| breach.nodes.contains(&node));
-        let is_then = |turn: &Turn| breach.event != EventId::OUTSIDE && turn.event == breach.event;
-        let mut targets: Vec<usize> = turns()
-            .filter(|(_, turn)| is_then(turn) && is_about(&turn.act))
+    fn violated(&self, violation: &Violation) -> Answer {
+        let events = || self.story.turns.iter().enumerate();
+        let is_about = |act: &Act| act.node().is_none_or(|node| violation.nodes.contains(&node));
+        let is_then = |event: &StoryEvent| violation.event != EventId::OUTSIDE && event.event == violation.event;
+        let mut targets: Vec<usize> = events()
+            .filter(|(_, event)| is_then(event) && is_about(&event.act))
             .map(|(at, _)| at)
             .collect();
         if targets.is_empty() {
             // The violation is a missing event. Explain why the affected nodes still refuse
             // clients, or else their last significant event.
-            let before = turns().filter(|(_, turn)| turn.at <= breach.at && is_about(&turn.act));
+            let before = events().filter(|(_, event)| event.at <= violation.at && is_about(&event.act));
             let before = || before.clone().rev();
             let state =
-                before().find(|(_, turn)| matches!(turn.act, Act::Notice(_, Notice::State { .. })));
-            let refuses = state.filter(|(_, turn)| {
-                matches!(turn.act, Act::Notice(_, Notice::State { ok: false, .. }))
+                before().find(|(_, event)| matches!(event.act, Act::Notice(_, Notice::State { .. })));
+            let refuses = state.filter(|(_, event)| {
+                matches!(event.act, Act::Notice(_, Notice::State { ok: false, .. }))
             });
-            let last = refuses.or_else(|| before().find(|(_, turn)| turn.matters()));
+            let last = refuses.or_else(|| before().find(|(_, event)| event.matters()));
             targets.extend(last.map(|(at, _)| at));
         }
-        let nodes = match breach.nodes.is_empty() {
+        let nodes = match violation.nodes.is_empty() {
             true => String::new(),
-            false => format!(" ({})", self.names.all(&breach.nodes, "and")),
+            false => format!(" ({})", self.names.all(&violation.nodes, "and")),
         };
-        let claim = format!("{}{nodes}, which violates {}", breach.way, breach.invariant);
+        let claim = format!("{}{nodes}, which violates {}", violation.way, violation.invariant);
         let mut answer = self.answer(claim, &targets);
         answer.because = None;
-        answer.from = Some(breach.at);
+        answer.from = Some(violation.at);
         answer.is_moment = true;
         answer
     }

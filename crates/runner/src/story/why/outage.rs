@@ -1,11 +1,11 @@
 //! Explains why an outage lasts until the end of the run, and suggests a fix.
 
-use crate::story::telling::the_slots;
-use crate::story::timeline::foresight::slots_of;
-use crate::story::why::Inquirer;
+use crate::story::narration::the_slots;
+use crate::story::timeline::annotations::slots_of;
+use crate::story::why::Explainer;
 use crate::story::why::chain::Chain;
-use crate::story::why::target::Spell;
-use crate::story::{Act, Turn};
+use crate::story::why::target::ConditionInterval;
+use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
@@ -13,39 +13,39 @@ use sim_node::effect::Notice;
 /// The maximum number of unreplaced masters to explain.
 const NOTES_MAX: usize = 2;
 
-impl Inquirer<'_> {
+impl Explainer<'_> {
     /// Returns notes on why an outage never ends: no replica takes over, a node has missed the
     /// failover, or nodes have stale addresses.
-    pub(super) fn notes(&self, targets: &[usize], spell: &Spell) -> Vec<String> {
+    pub(super) fn notes(&self, targets: &[usize], interval: &ConditionInterval) -> Vec<String> {
         let is_down = |&&at: &&usize| {
             let act = &self.story.turns[at].act;
             matches!(act, Act::Notice(_, Notice::State { ok: false, .. }) | Act::Astray { .. })
         };
-        let Some(&target) = targets.last().filter(|at| spell.to.is_none() && is_down(at)) else {
+        let Some(&target) = targets.last().filter(|at| interval.to.is_none() && is_down(at)) else {
             return Vec::new();
         };
-        if let Some(help) = self.reunion(self.causes.all([target])) {
+        if let Some(help) = self.stale_address_hint(self.causes.all([target])) {
             return vec![help];
         }
         let Act::Notice(first, _) = self.story.turns[target].act else { return Vec::new() };
         let end = self.story.turns.len();
         let view = self.view_before(end);
-        let refuses = |&node: &NodeNo| view.node(node).answers() && !view.node(node).state_ok();
+        let refuses = |&node: &NodeNo| view.node(node).is_responsive() && !view.node(node).state_ok();
         // The first node to refuse clients may have recovered while others have not.
         let mut members = self.story.plan.roster.members();
         let node = Some(first).filter(refuses).or_else(|| members.find(refuses)).unwrap_or(first);
-        let its = view.node(node);
-        let voters = its.voters();
-        let failed = voters.iter().filter(|&&master| its.holds_failed(master));
+        let node_view = view.node(node);
+        let voters = node_view.voters();
+        let failed = voters.iter().filter(|&&master| node_view.marks_failed(master));
         let failed = failed.filter_map(|&master| self.story.node(master));
         let note = |master| {
             if let Some(note) = self.unknown_successor(&view, node, master) {
                 return Some(note);
             }
-            let (claim, obstacle) = self.no_heir(master, end);
+            let (claim, obstacle) = self.why_not_replaced(master, end);
             let because = obstacle.because.or_else(|| {
-                let chain = Chain::of(self, &obstacle.turns);
-                self.because(&claim, &obstacle.turns, &chain)
+                let chain = Chain::of(self, &obstacle.events);
+                self.because(&claim, &obstacle.events, &chain)
             });
             because.map(|because| format!("{claim}, because {because}"))
         };
@@ -55,30 +55,30 @@ impl Inquirer<'_> {
     /// Returns a note if a master was replaced but `node` still considers it the owner of its
     /// slots.
     fn unknown_successor(&self, view: &View, node: NodeNo, master: NodeNo) -> Option<String> {
-        let (its, old) = (view.node(node), view.node(master).name()?);
-        let promoted = |turn: &Turn| match turn.act {
-            Act::Notice(heir, Notice::Promoted { over, .. }) if over == old => {
-                Some((turn.at, heir))
+        let (node_view, old) = (view.node(node), view.node(master).name()?);
+        let promoted = |event: &StoryEvent| match event.act {
+            Act::Notice(successor, Notice::Promoted { over, .. }) if over == old => {
+                Some((event.at, successor))
             }
             _ => None,
         };
-        let (at, heir) = self.story.turns.iter().rev().find_map(promoted)?;
+        let (at, successor) = self.story.turns.iter().rev().find_map(promoted)?;
         let at = at.since(self.zero).as_millis();
         let name = |node| self.names.of_node(node);
         let took_over = format!(
             "{} took over from {} at {}.{:03}",
-            name(heir),
+            name(successor),
             name(master),
             at / 1_000,
             at % 1_000
         );
-        let (node, master, slots) = (name(node), name(master), slots_of(its, old));
-        let new = view.node(heir);
-        let has_heard =
-            new.name().is_some_and(|heir| its.config_epoch_of(heir) == new.config_epoch());
+        let (node, master, slots) = (name(node), name(master), slots_of(node_view, old));
+        let new = view.node(successor);
+        let knows_new_epoch =
+            new.name().is_some_and(|successor| node_view.config_epoch_of(successor) == new.config_epoch());
         // A higher config epoch takes over every slot except those that the node is importing
         // (§5.8.3).
-        Some(match has_heard {
+        Some(match knows_new_epoch {
             true => {
                 let first =
                     slots.runs().next().map_or_else(String::new, |(first, _)| first.to_string());

@@ -3,15 +3,15 @@
 //! A question is plain English, a scenario condition (with `not` for "why not"), or a reference to
 //! a lost write, a refused command or a violated invariant.
 
-use crate::story::Attention;
+use crate::story::RecordingOptions;
 use crate::story::why::incident::Incident;
-use crate::story::why::plain;
+use crate::story::why::natural_language;
 use crate::story::why::subject::Subject;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
-use sim_scenario::condition::{self, Condition, Sight, State};
+use sim_scenario::condition::{self, Condition, PeerStatus, State};
 use sim_scenario::diagnostic::{Diagnostic, Rejected, Topic};
-use sim_scenario::inquiry::{self, Asked, Inquiry, Test};
+use sim_scenario::inquiry::{self, QueryTarget, ClientQuery, ReplyCheck};
 use sim_scenario::phrases;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::Source;
@@ -46,23 +46,23 @@ pub const FORMS: &str = "`why did 7000 fail?`, `why was there no failover?`; any
 impl Question {
     /// Returns what must be recorded during the run to answer the question.
     #[must_use]
-    pub fn attention(&self) -> Attention {
+    pub fn recording_options(&self) -> RecordingOptions {
         match self {
-            Question::Why(subject) | Question::WhyNot(subject) => subject.attention(),
+            Question::Why(subject) | Question::WhyNot(subject) => subject.recording_options(),
             Question::Refused(..) | Question::Refusal => {
-                Attention { refusals: true, ..Attention::default() }
+                RecordingOptions { refusals: true, ..RecordingOptions::default() }
             }
             Question::Incident(_)
             | Question::Missing(_)
             | Question::Lost(_)
-            | Question::Broken(_) => Attention::default(),
+            | Question::Broken(_) => RecordingOptions::default(),
         }
     }
 
     /// Returns a weaker question to try if this one's premise never held. By "the cluster failed",
     /// users usually mean that some node refused clients, not that all did.
     #[must_use]
-    pub fn milder(&self) -> Option<Question> {
+    pub fn fallback(&self) -> Option<Question> {
         match self {
             Question::Why(Subject::Condition(Condition::Cluster(State::Fail))) => {
                 Some(Question::WhyNot(Subject::Condition(Condition::Cluster(State::Ok))))
@@ -85,29 +85,29 @@ impl Question {
         }
         // Try plain English before condition synonyms: "7002 failed" asks about an incident, not
         // about a flag.
-        let unknown = match plain::read(text, &plan.roster) {
+        let unknown = match natural_language::read(text, &plan.roster) {
             Ok(question) => return Ok(question),
             Err(unknown) => unknown,
         };
         let reworded =
             read(text, &source, plan, |cursor| phrases::parse_condition(cursor, condition));
-        reworded.map_err(|mistake| {
+        reworded.map_err(|diagnostic| {
             let is_question = text.trim_start().to_lowercase().starts_with("why");
             let unknown = unknown.filter(|_| is_question);
             let unknown = unknown.and_then(|word| not_understood(text, &word, &source, plan));
-            let mistake = unknown.unwrap_or_else(|| match is_question {
+            let diagnostic = unknown.unwrap_or_else(|| match is_question {
                 true => {
                     let all = 0..source.file().text.len();
                     let label = "if the question is about a node, name that node";
                     Diagnostic::new("unrecognised question", all, label)
                 }
-                false => mistake,
+                false => diagnostic,
             });
-            let mistake = match matches!(mistake.topic, Topic::UnknownNode | Topic::Wording) {
-                true => mistake,
-                false => mistake.hint(format!("supported questions: {FORMS}")),
+            let diagnostic = match matches!(diagnostic.topic, Topic::UnknownNode | Topic::Wording) {
+                true => diagnostic,
+                false => diagnostic.hint(format!("supported questions: {FORMS}")),
             };
-            Box::new(Rejected { source, diagnostics: vec![mistake] })
+            Box::new(Rejected { source, diagnostics: vec![diagnostic] })
         })
     }
 }
@@ -116,7 +116,7 @@ impl Question {
 fn not_understood(text: &str, word: &str, source: &Source, plan: &Plan) -> Option<Diagnostic> {
     let line = Line::new(text.to_owned(), 0..source.file().text.len(), source);
     let words = line.words().ok()?;
-    let found = words.into_iter().find(|its| its.text.to_lowercase().starts_with(word))?;
+    let found = words.into_iter().find(|candidate| candidate.text.to_lowercase().starts_with(word))?;
     let found = Word { text: word.to_owned(), ..found };
     if word.starts_with(|first: char| first.is_ascii_digit()) {
         return words::node(&found, &plan.roster).err();
@@ -127,17 +127,17 @@ fn not_understood(text: &str, word: &str, source: &Source, plan: &Plan) -> Optio
 
 /// Rewrites an `info role` inquiry as a condition on the node's own view, which can be tracked
 /// exactly rather than polled.
-fn role(asked: &Inquiry) -> Option<Condition> {
-    let (Asked::Nodes(nodes), Test::Equal(value)) = (&asked.asked, &asked.test) else {
+fn role(query: &ClientQuery) -> Option<Condition> {
+    let (QueryTarget::Nodes(nodes), ReplyCheck::Equal(value)) = (&query.asked, &query.test) else {
         return None;
     };
     let [node] = nodes.as_slice() else { return None };
-    let sight = match (asked.field.as_deref()?, value.at(0).as_str()) {
-        ("role", "master") => Sight::Master,
-        ("role", "slave") => Sight::Replica,
+    let status = match (query.field.as_deref()?, value.at(0).as_str()) {
+        ("role", "master") => PeerStatus::Master,
+        ("role", "slave") => PeerStatus::Replica,
         _ => return None,
     };
-    Some(Condition::Sees(*node, *node, sight))
+    Some(Condition::Sees(*node, *node, status))
 }
 
 fn read(
@@ -171,16 +171,16 @@ fn read(
 
 fn condition(cursor: &mut Cursor<'_>) -> Result<Question, Diagnostic> {
     if inquiry::begins(cursor) {
-        let asked = inquiry::parse(cursor)?;
-        if let Some(condition) = role(&asked) {
+        let query = inquiry::parse(cursor)?;
+        if let Some(condition) = role(&query) {
             let subject = Subject::Condition(condition);
-            return Ok(match asked.negated {
+            return Ok(match query.negated {
                 true => Question::WhyNot(subject),
                 false => Question::Why(subject),
             });
         }
-        let subject = Subject::Reply(Inquiry { negated: false, ..asked.clone() });
-        return Ok(if asked.negated { Question::WhyNot(subject) } else { Question::Why(subject) });
+        let subject = Subject::Reply(ClientQuery { negated: false, ..query.clone() });
+        return Ok(if query.negated { Question::WhyNot(subject) } else { Question::Why(subject) });
     }
     let condition = condition::parse(cursor)?;
     cursor.finish()?;

@@ -1,45 +1,45 @@
 //! Builds the "because" clause of an answer from the evidence behind a decision.
 
-use crate::story::telling::{millis, the_slots, verb};
-use crate::story::timeline::foresight::slots_of;
+use crate::story::narration::{millis, the_slots, verb};
+use crate::story::timeline::annotations::slots_of;
 use crate::story::timeline::sentence::was_never_linked;
-use crate::story::why::Inquirer;
+use crate::story::why::Explainer;
 use crate::story::why::chain::Chain;
-use crate::story::{Act, Turn};
+use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, FailEvidence, Mandate, NodeRole, Suspicion};
+use sim_node::effect::notice::{Coverage, FailEvidence, PromotionBasis, NodeRole, Suspicion};
 use sim_store::id::NodeIx;
 use sim_store::rules::majority;
 
-impl Inquirer<'_> {
+impl Explainer<'_> {
     /// Returns the view of every node just before an event.
-    pub(super) fn view_before(&self, turn: usize) -> View {
-        let mut view = self.story.opening().clone();
-        self.story.turns[..turn].iter().for_each(|turn| turn.act.show_to(&mut view));
+    pub(super) fn view_before(&self, event: usize) -> View {
+        let mut view = self.story.initial_view().clone();
+        self.story.turns[..event].iter().for_each(|event| event.act.apply_to(&mut view));
         view
     }
 
     /// Returns a node's master at time zero or, if it was not a replica then, just before event
     /// `before`.
     pub(super) fn master_of(&self, node: NodeNo, before: usize) -> Option<NodeNo> {
-        [self.known.first.min(before), before].into_iter().find_map(|turn| {
-            match self.view_before(turn).node(node).role() {
+        [self.hindsight.first.min(before), before].into_iter().find_map(|event| {
+            match self.view_before(event).node(node).role() {
                 NodeRole::Replica(Some(master)) => self.story.node(master),
                 _ => None,
             }
         })
     }
 
-    fn called(&self, name: NodeIx) -> &str {
+    fn name_of(&self, name: NodeIx) -> &str {
         self.story.node(name).map_or("an unknown node", |node| self.names.of_node(node))
     }
 
     /// Returns an explanation if the events are all PFAIL flags and too few masters raised them for
     /// a quorum.
     pub(super) fn too_few(&self, targets: &[usize]) -> Option<String> {
-        let mut whom = None;
+        let mut peer = None;
         let mut masters: Vec<NodeNo> = Vec::new();
         let view = self.view_before(*targets.last()?);
         for &target in targets {
@@ -47,16 +47,16 @@ impl Inquirer<'_> {
             else {
                 return None;
             };
-            whom = Some(about);
+            peer = Some(about);
             if view.node(node).role() == NodeRole::Master && !masters.contains(&node) {
                 masters.push(node);
             }
         }
-        let (whom, first) = (whom?, *masters.first()?);
+        let (peer, first) = (peer?, *masters.first()?);
         let (count, all) = (masters.len(), view.node(first).voters().len());
         let needed = majority(all);
-        let suspect = verb(count, "flags", "flag");
-        let text = format!("{count} of {all} masters {suspect} {} as PFAIL", self.called(whom));
+        let flag = verb(count, "flags", "flag");
+        let text = format!("{count} of {all} masters {flag} {} as PFAIL", self.name_of(peer));
         (count < needed).then(|| format!("only {text}, and the quorum is {needed}"))
     }
 
@@ -68,19 +68,19 @@ impl Inquirer<'_> {
         };
         let rival = self.names.of_node(rival);
         Some(match by {
-            Mandate::Votes { from, needed } => {
+            PromotionBasis::Votes { from, needed } => {
                 let count = self.story.named(from).len();
                 format!("{rival} won the election first, with {count} of the {needed} votes needed")
             }
-            Mandate::Nobody => format!("{rival} took over with CLUSTER FAILOVER TAKEOVER"),
+            PromotionBasis::Nobody => format!("{rival} took over with CLUSTER FAILOVER TAKEOVER"),
         })
     }
 
     /// Returns true if all the events are PFAIL flags.
     pub(super) fn are_suspicions(&self, targets: &[usize]) -> bool {
-        let is_one =
+        let is_match =
             |at: &usize| matches!(self.story.turns[*at].act, Act::Notice(_, Notice::Pfail { .. }));
-        targets.iter().all(is_one)
+        targets.iter().all(is_match)
     }
 
     /// Explains the target events. A node that is already the subject of `claim` is referred to as
@@ -92,7 +92,7 @@ impl Inquirer<'_> {
         chain: &Chain<'_, '_>,
     ) -> Option<String> {
         let (&first, &last) = (targets.first()?, targets.last()?);
-        let of_turn = |at: usize| match self.story.turns[at].act {
+        let of_event = |at: usize| match self.story.turns[at].act {
             Act::Notice(node, notice) => {
                 let name = self.names.of_node(node);
                 let is_known = claim.split(' ').next() == Some(name);
@@ -102,14 +102,14 @@ impl Inquirer<'_> {
         };
         let is_refused = matches!(self.story.turns[last].act, Act::Refused(..));
         let state = self.causes.because(last).iter().copied().rev().filter(|_| is_refused);
-        let found = state.chain([first]).find_map(of_turn);
+        let found = state.chain([first]).find_map(of_event);
         found.or_else(|| chain.nearest(targets))
     }
 
     /// Returns true if a replica's last election was a manual failover, which is recognisable by
     /// its zero delay.
-    fn was_told_to_ask(&self, replica: NodeNo, turn: usize) -> bool {
-        let waited = self.story.turns[..turn].iter().rev().find_map(|turn| match turn.act {
+    fn was_manual_failover(&self, replica: NodeNo, event: usize) -> bool {
+        let waited = self.story.turns[..event].iter().rev().find_map(|event| match event.act {
             Act::Notice(node, Notice::Candidate { delay, .. }) if node == replica => Some(delay),
             _ => None,
         });
@@ -117,22 +117,22 @@ impl Inquirer<'_> {
     }
 
     /// Returns an explanation if the node refuses clients because it has just started.
-    pub(super) fn has_just_started(&self, claim: &str, turn: usize) -> Option<String> {
-        let node = self.story.turns[turn].act.node()?;
+    pub(super) fn has_just_started(&self, claim: &str, event: usize) -> Option<String> {
+        let node = self.story.turns[event].act.node()?;
         // Skip back over the notices of state loaded from disk to find the start itself.
-        let its = |at: &usize| self.story.turns[*at].act.node() == Some(node);
-        let start = (0..=turn).rev().filter(its).find(|&at| !self.story.turns[at].is_found)?;
+        let is_on_node = |at: &usize| self.story.turns[*at].act.node() == Some(node);
+        let start = (0..=event).rev().filter(is_on_node).find(|&at| !self.story.turns[at].is_found)?;
         if !matches!(self.story.turns[start].act, Act::Started(..)) {
             return None;
         }
         let mut view = self.view_before(start + 1);
-        let its_disk = self.story.turns[start + 1..].iter();
-        let its_disk = its_disk.take_while(|turn| turn.act.node() != Some(node) || turn.is_found);
-        its_disk.filter(|turn| turn.is_found).for_each(|turn| turn.act.show_to(&mut view));
-        let (its, name) = (view.node(node), self.names.of_node(node));
+        let loaded = self.story.turns[start + 1..].iter();
+        let loaded = loaded.take_while(|event| event.act.node() != Some(node) || event.is_found);
+        loaded.filter(|event| event.is_found).for_each(|event| event.act.apply_to(&mut view));
+        let (node_view, name) = (view.node(node), self.names.of_node(node));
         let it = if claim.split(' ').next() == Some(name) { "it" } else { name };
-        Some(match its.role() {
-            _ if its.voters().is_empty() => format!("{it} has just started and knows no other master"),
+        Some(match node_view.role() {
+            _ if node_view.voters().is_empty() => format!("{it} has just started and knows no other master"),
             NodeRole::Master => {
                 format!("{it} has just started, and a master waits 2 s before serving")
             }
@@ -148,57 +148,57 @@ impl Inquirer<'_> {
         chain: &Chain<'_, '_>,
         it: &str,
     ) -> Option<String> {
-        let its = || self.view_before(at).node(node).clone();
+        let node_view = || self.view_before(at).node(node).clone();
         Some(match notice {
             Notice::Fail { about, .. } => {
-                let counted = |turn: &Turn| match turn.act {
+                let counted = |event: &StoryEvent| match event.act {
                     Act::Notice(
                         _,
                         Notice::Fail { about: same, by: FailEvidence::Majority { reporters, .. } },
                     ) if same == about => Some(reporters),
                     _ => None,
                 };
-                let mut turns = chain.turns().iter().rev();
-                let reporters = turns.find_map(|&turn| counted(&self.story.turns[turn]))?;
-                let (count, masters) = (self.story.named(reporters).len(), its().voters().len());
+                let mut events = chain.turns().iter().rev();
+                let reporters = events.find_map(|&event| counted(&self.story.turns[event]))?;
+                let (count, masters) = (self.story.named(reporters).len(), node_view().voters().len());
                 format!("{count} of {masters} masters could not reach it")
             }
             Notice::Pfail { about, why: Suspicion::Silent { allowed, .. } } => {
                 let silence = format!("within the node timeout of {}", millis(allowed));
-                format!("{it} got no reply from {} {silence}", self.called(about))
+                format!("{it} got no reply from {} {silence}", self.name_of(about))
             }
             Notice::State { ok: false, why } => match why {
                 Coverage::Minority { reachable, masters }
-                    if self.is_astray(node, chain.turns().iter().copied()) =>
+                    if self.has_stale_address(node, chain.turns().iter().copied()) =>
                 {
                     let reaches = format!("reaches {reachable} of {masters} masters");
                     format!("{it} has stale addresses for its peers and {reaches}")
                 }
                 Coverage::Minority { masters: 0, .. } => format!("{it} knows no master with slots"),
                 Coverage::Minority { reachable, masters } => {
-                    let its = its();
-                    let all = its.known().filter(|&it| its.role_of(it) == NodeRole::Master);
+                    let current = node_view();
+                    let all = current.known().filter(|&it| current.role_of(it) == NodeRole::Master);
                     let kind = if all.count() > masters as usize { " with slots" } else { "" };
                     format!("{it} reaches {reachable} of {masters} masters{kind}, not a majority")
                 }
                 Coverage::OwnerFailed(owner) => {
-                    let slots = slots_of(&its(), owner);
+                    let slots = slots_of(&node_view(), owner);
                     format!(
                         "{} are not served: their master {} is marked as FAIL",
                         the_slots(&slots),
-                        self.called(owner)
+                        self.name_of(owner)
                     )
                 }
                 Coverage::Unassigned(count) => format!("{count} slots are unassigned"),
                 Coverage::Served { .. } => return None,
             },
-            Notice::Promoted { over, by: Mandate::Votes { from, .. }, .. } => {
-                let (count, masters) = (self.story.named(from).len(), its().voters().len());
+            Notice::Promoted { over, by: PromotionBasis::Votes { from, .. }, .. } => {
+                let (count, masters) = (self.story.named(from).len(), node_view().voters().len());
                 let votes = format!("{count} of {masters} masters voted for {it}");
-                match self.was_told_to_ask(node, at) {
+                match self.was_manual_failover(node, at) {
                     true => format!("{it} started a manual failover, and {votes}"),
-                    false if its().holds_failed(over) => {
-                        format!("{} was marked as FAIL, and {votes}", self.called(over))
+                    false if node_view().marks_failed(over) => {
+                        format!("{} was marked as FAIL, and {votes}", self.name_of(over))
                     }
                     false => votes,
                 }
@@ -206,15 +206,15 @@ impl Inquirer<'_> {
             Notice::Role { of, role: NodeRole::Replica(Some(master)) }
                 if self.story.node(of) == Some(node) =>
             {
-                format!("{} owns the slots", self.called(master))
+                format!("{} owns the slots", self.name_of(master))
             }
             Notice::Promoted { .. } => format!("{it} received CLUSTER FAILOVER TAKEOVER"),
             Notice::DataTooOld { age, .. } if was_never_linked(age) => {
                 format!("{it} had never synced with its master")
             }
             Notice::DataTooOld { age, allowed } => {
-                let patience = its().node_timeout();
-                let (age, allowed) = (millis(age + patience), millis(allowed + patience));
+                let node_timeout = node_view().node_timeout();
+                let (age, allowed) = (millis(age + node_timeout), millis(allowed + node_timeout));
                 match it {
                     "it" => format!("its data was {age} old, and the limit is {allowed}"),
                     _ => format!("{it}'s data was {age} old, and the limit is {allowed}"),

@@ -1,11 +1,11 @@
 //! The subject of a "why" question.
 
-use crate::story::why::Inquirer;
+use crate::story::why::Explainer;
 use crate::story::why::addresses::MASTER_LINK;
-use crate::story::{Act, Attention, Turn};
+use crate::story::{Act, RecordingOptions, StoryEvent};
 use sim_node::effect::Notice;
 use sim_scenario::condition::Condition;
-use sim_scenario::inquiry::{Asked, Inquiry, Test};
+use sim_scenario::inquiry::{QueryTarget, ClientQuery, ReplyCheck};
 use sim_scenario::step::Step;
 
 /// A statement about the cluster that is either true or false at any time.
@@ -13,29 +13,29 @@ use sim_scenario::step::Step;
 pub enum Subject {
     Condition(Condition),
     /// A command would get the expected reply.
-    Reply(Inquiry),
+    Reply(ClientQuery),
 }
 
 impl Subject {
     /// Returns what must be recorded during the run to track the subject.
-    pub(super) fn attention(&self) -> Attention {
+    pub(super) fn recording_options(&self) -> RecordingOptions {
         let (condition, reply) = match self {
             Subject::Condition(condition) => (Some(condition.clone()), None),
             Subject::Reply(inquiry) => (None, Some(inquiry.clone())),
         };
-        Attention { condition, reply, refusals: false }
+        RecordingOptions { condition, reply, refusals: false }
     }
 }
 
-impl Inquirer<'_> {
+impl Explainer<'_> {
     /// Returns a sentence stating that the subject holds or does not hold.
     pub(super) fn claim(&self, subject: &Subject, holds: bool) -> String {
         match subject {
             Subject::Condition(condition) => self.condition(condition, holds),
-            Subject::Reply(Inquiry {
+            Subject::Reply(ClientQuery {
                 field: Some(field),
-                asked: Asked::Nodes(nodes),
-                test: Test::Equal(value),
+                asked: QueryTarget::Nodes(nodes),
+                test: ReplyCheck::Equal(value),
                 ..
             }) if field == MASTER_LINK && nodes.len() == 1 => {
                 let is_up = (value.at(0) == "up") == holds;
@@ -67,21 +67,21 @@ impl Inquirer<'_> {
     }
 
     /// Returns true if an event could have changed the reply to an inquiry.
-    pub(super) fn may_change(&self, inquiry: &Inquiry, turn: &Turn) -> bool {
-        let is_asked = turn.act.node().is_some_and(|node| match &inquiry.asked {
-            Asked::Nodes(nodes) => nodes.contains(&node),
-            Asked::Cluster(_) | Asked::Running => true,
+    pub(super) fn may_change(&self, inquiry: &ClientQuery, event: &StoryEvent) -> bool {
+        let is_queried = event.act.node().is_some_and(|node| match &inquiry.asked {
+            QueryTarget::Nodes(nodes) => nodes.contains(&node),
+            QueryTarget::Cluster(_) | QueryTarget::Running => true,
         });
-        let is_own = |name| self.story.node(name) == turn.act.node();
-        match (inquiry.field.as_deref(), &turn.act) {
-            (Some("role"), Act::Notice(_, Notice::Role { of, .. })) => is_asked && is_own(*of),
-            (Some("role"), Act::Notice(_, Notice::Promoted { .. })) => is_asked,
+        let is_own = |name| self.story.node(name) == event.act.node();
+        match (inquiry.field.as_deref(), &event.act) {
+            (Some("role"), Act::Notice(_, Notice::Role { of, .. })) => is_queried && is_own(*of),
+            (Some("role"), Act::Notice(_, Notice::Promoted { .. })) => is_queried,
             (Some("role"), Act::Notice(..) | Act::Typed(_)) => false,
             (Some("master_link_status"), Act::Notice(_, notice)) => {
-                is_asked && matches!(notice, Notice::MasterLink { .. } | Notice::Loaded)
+                is_queried && matches!(notice, Notice::MasterLink { .. } | Notice::Loaded)
             }
             (_, Act::Typed(text)) => text.starts_with("redis-cli"),
-            _ => is_asked,
+            _ => is_queried,
         }
     }
 }

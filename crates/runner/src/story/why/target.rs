@@ -1,87 +1,87 @@
 //! Finds when a condition held, which event changed it, and what blocked it.
 
-use crate::story::why::Inquirer;
+use crate::story::why::Explainer;
 use crate::story::why::subject::Subject;
-use crate::story::{Act, Story, Turn};
+use crate::story::{Act, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
-use sim_scenario::condition::{Condition, Sight, State};
+use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_store::id::NodeIx;
 use sim_store::time::{Span, Time};
 
 /// The maximum delay between a change and its notice, which may wait for nodes.conf to be saved.
-const SAVING: Span = Span::secs(1);
+const MAX_SAVE_DELAY: Span = Span::secs(1);
 
 /// A period during which a condition had a constant value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Spell {
+pub(super) struct ConditionInterval {
     pub(super) holds: bool,
     pub(super) from: Time,
     pub(super) to: Option<Time>,
     /// The number of events recorded before the interval, or `None` for the first interval.
-    pub(super) turn: Option<usize>,
+    pub(super) events_before: Option<usize>,
 }
 
-impl Spell {
+impl ConditionInterval {
     pub(super) fn lasts_at(&self, at: Time) -> bool {
         self.from <= at && self.to.is_none_or(|to| at < to)
     }
 }
 
 /// Splits a run into the intervals in which the watched condition was true or false.
-pub(super) fn spells(story: &Story<'_>) -> Vec<Spell> {
+pub(super) fn intervals(story: &Story<'_>) -> Vec<ConditionInterval> {
     let changes = &story.changes;
-    let spell = |(place, change): (usize, &super::super::Change)| Spell {
+    let interval = |(index, change): (usize, &super::super::Change)| ConditionInterval {
         holds: change.holds,
         from: change.at,
-        to: changes.get(place + 1).map(|next| next.at),
-        turn: (place > 0).then_some(change.turns),
+        to: changes.get(index + 1).map(|next| next.at),
+        events_before: (index > 0).then_some(change.turns),
     };
-    changes.iter().enumerate().map(spell).collect()
+    changes.iter().enumerate().map(interval).collect()
 }
 
 /// Returns the event that started an interval.
-pub(super) fn turn_of(
-    inquirer: &Inquirer<'_>,
+pub(super) fn triggering_event(
+    explainer: &Explainer<'_>,
     subject: &Subject,
-    spell: &Spell,
-    turns: usize,
+    interval: &ConditionInterval,
+    events: usize,
 ) -> Option<usize> {
-    let story = inquirer.story;
+    let story = explainer.story;
     let fits = |at: &usize| match subject {
-        Subject::Condition(condition) => makes(story, condition, spell.holds, &story.turns[*at]),
-        Subject::Reply(inquiry) => inquirer.may_change(inquiry, &story.turns[*at]),
+        Subject::Condition(condition) => could_cause(story, condition, interval.holds, &story.turns[*at]),
+        Subject::Reply(inquiry) => explainer.may_change(inquiry, &story.turns[*at]),
     };
-    let at = |turn: &usize| story.turns[*turn].at;
-    let now = (0..turns).rev().take_while(|turn| at(turn) == spell.from).find(fits);
-    let is_told_later = matches!(subject, Subject::Condition(_));
+    let at = |event: &usize| story.turns[*event].at;
+    let now = (0..events).rev().take_while(|event| at(event) == interval.from).find(fits);
+    let may_lag = matches!(subject, Subject::Condition(_));
     let soon = || {
-        let mut soon = (turns..story.turns.len()).take_while(|it| at(it) <= spell.from + SAVING);
-        soon.find(|turn| is_told_later && fits(turn))
+        let mut soon = (events..story.turns.len()).take_while(|it| at(it) <= interval.from + MAX_SAVE_DELAY);
+        soon.find(|event| may_lag && fits(event))
     };
-    let before = || (0..turns).rev().find(fits);
-    let is_deed = |turn: &usize| story.turns[*turn].is_deed();
-    now.or_else(soon).or_else(before).or_else(|| (0..turns).rev().find(is_deed))
+    let before = || (0..events).rev().find(fits);
+    let is_external = |event: &usize| story.turns[*event].is_external();
+    now.or_else(soon).or_else(before).or_else(|| (0..events).rev().find(is_external))
 }
 
 /// Returns true if an event could have changed the condition's value to `holds`.
-fn makes(story: &Story<'_>, condition: &Condition, holds: bool, turn: &Turn) -> bool {
+fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &StoryEvent) -> bool {
     let is = |name: NodeIx, node: NodeNo| story.node(name) == Some(node);
-    let own = turn.act.node();
-    match (condition, &turn.act) {
-        (Condition::Not(inner), _) => makes(story, inner, !holds, turn),
+    let own = event.act.node();
+    match (condition, &event.act) {
+        (Condition::Not(inner), _) => could_cause(story, inner, !holds, event),
         (Condition::Every(each) | Condition::Each(each), _) => {
-            each.iter().any(|(_, inner)| makes(story, inner, holds, turn))
+            each.iter().any(|(_, inner)| could_cause(story, inner, holds, event))
         }
-        (Condition::All(parts), _) => parts.iter().any(|part| makes(story, part, holds, turn)),
+        (Condition::All(parts), _) => parts.iter().any(|part| could_cause(story, part, holds, event)),
         (Condition::RangeOwner(from, to, _), Act::Notice(_, Notice::Slots { first, last, .. })) => {
             first <= to && from <= last
         }
         (Condition::Running(node, runs), act) => match act {
-            Act::Started(who, _) | Act::Fault(Fault::Resume(who)) => who == node && *runs == holds,
-            Act::Notice(who, Notice::Serving) => who == node && *runs == holds,
+            Act::Started(actor, _) | Act::Fault(Fault::Resume(actor)) => actor == node && *runs == holds,
+            Act::Notice(actor, Notice::Serving) => actor == node && *runs == holds,
             Act::Crashed(who) | Act::Ended(who, _) | Act::Fault(Fault::Pause(who)) => {
                 who == node && *runs != holds
             }
@@ -101,33 +101,33 @@ fn makes(story: &Story<'_>, condition: &Condition, holds: bool, turn: &Turn) -> 
         {
             false
         }
-        (Condition::Sees(_, whom, sight), Act::Notice(_, notice)) => match (notice, sight) {
-            (Notice::Fail { about, .. }, Sight::Fail) => holds && is(*about, *whom),
-            (Notice::FailCleared(about), Sight::Fail) => !holds && is(*about, *whom),
-            (Notice::Pfail { about, .. }, Sight::Pfail) => holds && is(*about, *whom),
-            (Notice::PfailCleared(about) | Notice::Fail { about, .. }, Sight::Pfail) => {
+        (Condition::Sees(_, whom, status), Act::Notice(_, notice)) => match (notice, status) {
+            (Notice::Fail { about, .. }, PeerStatus::Fail) => holds && is(*about, *whom),
+            (Notice::FailCleared(about), PeerStatus::Fail) => !holds && is(*about, *whom),
+            (Notice::Pfail { about, .. }, PeerStatus::Pfail) => holds && is(*about, *whom),
+            (Notice::PfailCleared(about) | Notice::Fail { about, .. }, PeerStatus::Pfail) => {
                 !holds && is(*about, *whom)
             }
-            (Notice::Pfail { about, .. } | Notice::Fail { about, .. }, Sight::Ok) => {
+            (Notice::Pfail { about, .. } | Notice::Fail { about, .. }, PeerStatus::Ok) => {
                 !holds && is(*about, *whom)
             }
-            (Notice::PfailCleared(about) | Notice::FailCleared(about), Sight::Ok) => {
+            (Notice::PfailCleared(about) | Notice::FailCleared(about), PeerStatus::Ok) => {
                 holds && is(*about, *whom)
             }
-            (Notice::Promoted { .. }, Sight::Master) => holds && own == Some(*whom),
-            (Notice::Role { of, role }, Sight::Master | Sight::Replica) => {
+            (Notice::Promoted { .. }, PeerStatus::Master) => holds && own == Some(*whom),
+            (Notice::Role { of, role }, PeerStatus::Master | PeerStatus::Replica) => {
                 let is_master = *role == NodeRole::Master;
-                is(*of, *whom) && is_master == ((*sight == Sight::Master) == holds)
+                is(*of, *whom) && is_master == ((*status == PeerStatus::Master) == holds)
             }
-            (Notice::Role { of, .. }, Sight::ReplicaOf(_)) => is(*of, *whom),
-            (Notice::Known(about) | Notice::Stranger(about), Sight::Unknown) => {
+            (Notice::Role { of, .. }, PeerStatus::ReplicaOf(_)) => is(*of, *whom),
+            (Notice::Known(about) | Notice::Stranger(about), PeerStatus::Unknown) => {
                 !holds && is(*about, *whom)
             }
-            (Notice::Known(about) | Notice::Stranger(about), Sight::Ok | Sight::Handshake) => {
+            (Notice::Known(about) | Notice::Stranger(about), PeerStatus::Ok | PeerStatus::Handshake) => {
                 is(*about, *whom)
             }
             (Notice::Forgotten(about), _) => {
-                is(*about, *whom) && holds == (*sight == Sight::Unknown)
+                is(*about, *whom) && holds == (*status == PeerStatus::Unknown)
             }
             _ => false,
         },
@@ -161,43 +161,43 @@ fn makes(story: &Story<'_>, condition: &Condition, holds: bool, turn: &Turn) -> 
 }
 
 /// Returns the events that kept a condition from holding before `until`.
-pub(super) fn obstacles(inquirer: &Inquirer<'_>, subject: &Subject, until: Time) -> Vec<usize> {
+pub(super) fn obstacles(explainer: &Explainer<'_>, subject: &Subject, until: Time) -> Vec<usize> {
     let Subject::Condition(condition) = subject else { return Vec::new() };
-    let story = inquirer.story;
-    let end = story.turns.partition_point(|turn| turn.at < until);
-    let begin = inquirer.known.first.min(end);
+    let story = explainer.story;
+    let end = story.turns.partition_point(|event| event.at < until);
+    let begin = explainer.hindsight.first.min(end);
     let last = |fits: &dyn Fn(NodeNo, Notice) -> bool| {
-        story.turns[..end].iter().rposition(|turn| match turn.act {
+        story.turns[..end].iter().rposition(|event| match event.act {
             Act::Notice(node, notice) => fits(node, notice),
             _ => false,
         })
     };
-    let gone = |it: NodeNo| {
-        let is_its = |turn: &&Turn| turn.act.node() == Some(it) && turn.act.ends_or_begins();
-        let last = story.turns[..end].iter().rfind(is_its);
-        last.filter(|turn| !matches!(turn.act, Act::Started(..)))
-            .and_then(|gone| story.turns.iter().position(|turn| std::ptr::eq(turn, gone)))
+    let down_event = |it: NodeNo| {
+        let is_process_event = |event: &&StoryEvent| event.act.node() == Some(it) && event.act.ends_or_begins();
+        let last = story.turns[..end].iter().rfind(is_process_event);
+        last.filter(|event| !matches!(event.act, Act::Started(..)))
+            .and_then(|gone| story.turns.iter().position(|event| std::ptr::eq(event, gone)))
     };
-    let suspicions = |whom: NodeNo| -> Vec<usize> {
-        let is_one = |turn: &Turn| match turn.act {
-            Act::Notice(_, Notice::Pfail { about, .. }) => story.node(about) == Some(whom),
+    let suspicions = |peer: NodeNo| -> Vec<usize> {
+        let is_match = |event: &StoryEvent| match event.act {
+            Act::Notice(_, Notice::Pfail { about, .. }) => story.node(about) == Some(peer),
             _ => false,
         };
-        (begin..end).filter(|&at| is_one(&story.turns[at])).collect()
+        (begin..end).filter(|&at| is_match(&story.turns[at])).collect()
     };
     match condition {
-        Condition::Sees(_, heir, Sight::Master) | Condition::SlotOwner(_, Some(heir)) => {
-            if let Some(gone) = gone(*heir) {
+        Condition::Sees(_, successor, PeerStatus::Master) | Condition::SlotOwner(_, Some(successor)) => {
+            if let Some(gone) = down_event(*successor) {
                 return vec![gone];
             }
             let own = last(&|node, notice| {
                 let matters =
                     matches!(notice, Notice::DataTooOld { .. } | Notice::ElectionExpired { .. });
-                node == *heir && matters
+                node == *successor && matters
             });
-            let master = inquirer.master_of(*heir, end);
+            let master = explainer.master_of(*successor, end);
             let rival = last(&|node, notice| match notice {
-                Notice::Promoted { over, .. } => node != *heir && story.node(over) == master,
+                Notice::Promoted { over, .. } => node != *successor && story.node(over) == master,
                 _ => false,
             });
             match (own.filter(|&at| at >= begin).or(rival), master) {
@@ -206,40 +206,40 @@ pub(super) fn obstacles(inquirer: &Inquirer<'_>, subject: &Subject, until: Time)
                 (None, None) => Vec::new(),
             }
         }
-        Condition::Sees(_, whom, Sight::Fail | Sight::Pfail) => suspicions(*whom),
+        Condition::Sees(_, whom, PeerStatus::Fail | PeerStatus::Pfail) => suspicions(*whom),
         Condition::State(node, State::Ok) => {
-            let down = last(&|who, notice| {
-                who == *node && matches!(notice, Notice::State { ok: false, .. })
+            let down = last(&|actor, notice| {
+                actor == *node && matches!(notice, Notice::State { ok: false, .. })
             });
-            down.or_else(|| gone(*node)).into_iter().collect()
+            down.or_else(|| down_event(*node)).into_iter().collect()
         }
         Condition::Cluster(State::Ok) => {
             last(&|_, notice| matches!(notice, Notice::State { ok: false, .. }))
                 .into_iter()
                 .collect()
         }
-        Condition::Running(node, true) => gone(*node).into_iter().collect(),
+        Condition::Running(node, true) => down_event(*node).into_iter().collect(),
         _ => Vec::new(),
     }
 }
 
 /// Returns similar conditions that did hold, as suggestions.
-pub(super) fn similar(inquirer: &Inquirer<'_>, subject: &Subject) -> Vec<String> {
+pub(super) fn similar(explainer: &Explainer<'_>, subject: &Subject) -> Vec<String> {
     let Subject::Condition(condition) = subject else { return Vec::new() };
     /// The maximum number of suggestions.
     const MOST: usize = 4;
-    let (story, name) = (inquirer.story, |node| inquirer.names.of_node(node));
+    let (story, name) = (explainer.story, |node| explainer.names.of_node(node));
     let mut found: Vec<String> = Vec::new();
-    for turn in story.turns.iter().filter(|turn| !turn.is_found) {
-        let Act::Notice(node, notice) = turn.act else { continue };
+    for event in story.turns.iter().filter(|event| !event.is_found) {
+        let Act::Notice(node, notice) = event.act else { continue };
         let text = match (condition, notice) {
-            (Condition::Sees(_, _, Sight::Fail), Notice::Fail { about, .. }) => {
-                story.node(about).map(|whom| format!("`{} sees {} fail`", name(node), name(whom)))
+            (Condition::Sees(_, _, PeerStatus::Fail), Notice::Fail { about, .. }) => {
+                story.node(about).map(|peer| format!("`{} sees {} fail`", name(node), name(peer)))
             }
-            (Condition::Sees(_, _, Sight::Pfail), Notice::Pfail { about, .. }) => {
-                story.node(about).map(|whom| format!("`{} sees {} pfail`", name(node), name(whom)))
+            (Condition::Sees(_, _, PeerStatus::Pfail), Notice::Pfail { about, .. }) => {
+                story.node(about).map(|peer| format!("`{} sees {} pfail`", name(node), name(peer)))
             }
-            (Condition::Sees(_, _, Sight::Master), Notice::Promoted { .. }) => {
+            (Condition::Sees(_, _, PeerStatus::Master), Notice::Promoted { .. }) => {
                 Some(format!("`{0} sees {0} master`", name(node)))
             }
             (Condition::State(..) | Condition::Cluster(_), Notice::State { ok: false, .. }) => {

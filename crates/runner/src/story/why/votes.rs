@@ -1,8 +1,8 @@
 //! Explains why a replica did not get enough votes (§8.4).
 
 use crate::story::Act;
-use crate::story::telling::verb;
-use crate::story::why::no_failover::{Candidacy, Hindrance};
+use crate::story::narration::verb;
+use crate::story::why::no_failover::{Candidacy, Blocker};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
@@ -10,13 +10,13 @@ use sim_node::effect::notice::NodeRole;
 
 impl Candidacy<'_, '_> {
     /// Explains an event in which the replica was ineligible for failover or lost its election.
-    pub(super) fn refused(&self, at: usize) -> Hindrance {
-        let story = self.inquirer.story;
+    pub(super) fn refused(&self, at: usize) -> Blocker {
+        let story = self.explainer.story;
         let Act::Notice(_, Notice::ElectionExpired { epoch, votes, needed }) = story.turns[at].act
         else {
-            return Hindrance { because: None, turns: vec![at] };
+            return Blocker { because: None, events: vec![at] };
         };
-        let view = self.inquirer.view_before(at);
+        let view = self.explainer.view_before(at);
         let me = view.node(self.replica).name();
         let denials = self.notices(self.begin, |_, notice| match notice {
             Notice::VoteRefused { to, epoch: same, .. } => Some(to) == me && same == epoch,
@@ -32,34 +32,34 @@ impl Candidacy<'_, '_> {
         } else {
             let answered = denials.iter().chain(&votes_given);
             let answered: Vec<_> = answered.map(|&at| story.turns[at].act.node()).collect();
-            let deaf = left.into_iter().filter(|&node| !answered.contains(&Some(node)));
-            let deaf: Vec<NodeNo> = deaf.collect();
+            let unreached = left.into_iter().filter(|&node| !answered.contains(&Some(node)));
+            let unreached: Vec<NodeNo> = unreached.collect();
             let count = format!("it got only {votes} of the {needed} votes needed");
-            match deaf.is_empty() || !denials.is_empty() {
+            match unreached.is_empty() || !denials.is_empty() {
                 true => count,
-                false => format!("{count}: {} did not receive its request", self.inquirer.names.list(&deaf)),
+                false => format!("{count}: {} did not receive its request", self.explainer.names.list(&unreached)),
             }
         };
-        Hindrance::new(because, denials.into_iter().chain([at]).collect())
+        Blocker::new(because, denials.into_iter().chain([at]).collect())
     }
 
     /// Returns the masters with slots that are still running.
     fn voters_left(&self, view: &View) -> Vec<NodeNo> {
         let voters = view.node(self.replica).voters();
-        let voters = voters.iter().filter_map(|&name| self.inquirer.story.node(name));
-        voters.filter(|&node| view.node(node).answers()).collect()
+        let voters = voters.iter().filter_map(|&name| self.explainer.story.node(name));
+        voters.filter(|&node| view.node(node).is_responsive()).collect()
     }
 
     /// Explains that too few voting masters are running, and names any running masters that cannot
     /// vote because they have no slots.
     fn too_few_voters(&self, view: &View, left: usize, needed: u32) -> String {
         let me = view.node(self.replica);
-        let idle = view.nodes().filter(|(_, its)| {
-            let has_slots = its.name().is_none_or(|name| me.owns_slots(name));
-            its.answers() && its.role() == NodeRole::Master && !has_slots
+        let idle = view.nodes().filter(|(_, node_view)| {
+            let has_slots = node_view.name().is_none_or(|name| me.owns_slots(name));
+            node_view.is_responsive() && node_view.role() == NodeRole::Master && !has_slots
         });
         let idle: Vec<NodeNo> = idle.map(|(node, _)| node).collect();
-        let list = self.inquirer.names.list(&idle);
+        let list = self.explainer.names.list(&idle);
         match idle.len() {
             0 => {
                 let (are, all) = (verb(left, "is", "are"), me.voters().len());

@@ -1,16 +1,16 @@
 //! Parses redis-py's form of CLUSTER NODES: a dictionary that maps each address to the node's
 //! fields.
 
-use crate::listing::Problem;
-use crate::listing::entry::{self, ListedEntry, ListedOpenSlot, Wrong};
+use crate::listing::ListingErrorKind;
+use crate::listing::entry::{self, ListedEntry, ListedOpenSlot, EntryError};
 use crate::listing::lines::TextWord;
-use crate::listing::reply::{ReplyRest, cut_off};
+use crate::listing::reply::{ReplyCursor, truncated};
 use sim_store::slot::{Slot, SlotSet};
 
 /// The keys that a node's dictionary can start with.
 pub(super) const KEYS: [&str; 2] = ["node_id", "connected"];
 
-pub(super) fn read(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> {
+pub(super) fn read(mut reply: ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, EntryError> {
     let mut entries = Vec::new();
     while !reply.values.is_empty() {
         entries.push(node(&mut reply)?);
@@ -18,12 +18,12 @@ pub(super) fn read(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wro
     Ok(entries)
 }
 
-fn node(reply: &mut ReplyRest<'_, '_>) -> Result<ListedEntry, Wrong> {
-    let Some(address) = reply.next() else { return Err((Problem::NoAddress, 0..0)) };
+fn node(reply: &mut ReplyCursor<'_, '_>) -> Result<ListedEntry, EntryError> {
+    let Some(address) = reply.next() else { return Err((ListingErrorKind::NoAddress, 0..0)) };
     let (host, port, _) = entry::endpoint(TextWord { text: address.text, at: address.at })?;
     let (mut id, mut flags, mut master, mut epoch, mut host_name) = (None, None, None, 0, None);
     let (mut slots, mut open) = (SlotSet::default(), Vec::new());
-    let mut end = address.place();
+    let mut end = address.span();
     while let Some(key) = reply.peek().filter(|key| !key.text.contains(':')) {
         reply.next();
         match key.text {
@@ -31,30 +31,30 @@ fn node(reply: &mut ReplyRest<'_, '_>) -> Result<ListedEntry, Wrong> {
             "migrations" => open = migrations(reply),
             _ => {
                 let Some(value) = reply.next() else {
-                    return cut_off(key.place(), "a value for this field");
+                    return truncated(key.span(), "a value for this field");
                 };
-                end = value.place();
+                end = value.span();
                 let read =
-                    || reply.ids.read(value.text).map_err(|problem| (problem, value.place()));
+                    || reply.ids.read(value.text).map_err(|problem| (problem, value.span()));
                 match key.text {
                     "node_id" => id = Some(read()?),
                     "master_id" if value.text != "-" => master = Some(read()?),
                     "flags" => {
                         flags = Some(
-                            entry::flags(value.text).ok_or((Problem::NoFlags, value.place()))?,
+                            entry::flags(value.text).ok_or((ListingErrorKind::NoFlags, value.span()))?,
                         )
                     }
-                    "epoch" => epoch = value.number().ok_or((Problem::NoNumber, value.place()))?,
+                    "epoch" => epoch = value.number().ok_or((ListingErrorKind::NoNumber, value.span()))?,
                     "hostname" => host_name = Some(value.text).filter(|name| !name.is_empty()),
                     _ => {}
                 }
             }
         }
     }
-    let Some(id) = id else { return cut_off(end, "the node ID") };
-    let Some(flags) = flags else { return cut_off(end, "the node's flags") };
+    let Some(id) = id else { return truncated(end, "the node ID") };
+    let Some(flags) = flags else { return truncated(end, "the node's flags") };
     let host_name = host_name.map(str::to_owned);
-    let place = address.at..end.end;
+    let span = address.at..end.end;
     Ok(ListedEntry {
         id,
         host,
@@ -65,12 +65,12 @@ fn node(reply: &mut ReplyRest<'_, '_>) -> Result<ListedEntry, Wrong> {
         config_epoch: epoch,
         slots,
         open,
-        place,
+        span,
     })
 }
 
 /// Parses `[{'slot': '93', 'node_id': 'ID', 'state': 'migrating'}]`.
-fn migrations(reply: &mut ReplyRest<'_, '_>) -> Vec<ListedOpenSlot> {
+fn migrations(reply: &mut ReplyCursor<'_, '_>) -> Vec<ListedOpenSlot> {
     let mut open = Vec::new();
     while reply.peek().is_some_and(|key| key.opens) && reply.values.len() >= 6 {
         let pairs = &reply.values[..6];

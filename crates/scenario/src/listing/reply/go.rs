@@ -2,8 +2,8 @@
 //! `[{0 5460 [{ID 10.0.0.1:6379 map[]}]}]`. The output is a single line, possibly after a log
 //! timestamp.
 
-use crate::listing::Problem;
-use crate::listing::entry::{ListedEntry, Wrong};
+use crate::listing::ListingErrorKind;
+use crate::listing::entry::{ListedEntry, EntryError};
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::TextLine;
 use crate::listing::reply::{ReplyForm, shards};
@@ -11,7 +11,7 @@ use crate::listing::values::ListedValue;
 use sim_store::slot::{Slot, SlotSet};
 
 /// The prefixes that identify each reply format.
-const BEGINNINGS: [(&str, ReplyForm); 6] = [
+const PREFIXES: [(&str, ReplyForm); 6] = [
     ("[{Slots:", ReplyForm::Shards),
     ("[]redis.ClusterShard{", ReplyForm::Shards),
     ("[{[{", ReplyForm::GoShards),
@@ -37,7 +37,7 @@ const FIELDS: [&str; 9] = [
 /// Finds go-redis structs in a line, and returns their format and the line without any prefix.
 pub(super) fn structs<'t>(line: TextLine<'t>) -> Option<(ReplyForm, TextLine<'t>)> {
     let from = |at: usize| TextLine { text: &line.text[at..], at: line.at + at };
-    let known = BEGINNINGS.iter().find_map(|(beginning, form)| {
+    let known = PREFIXES.iter().find_map(|(beginning, form)| {
         let at = line.text.find(beginning)?;
         Some((*form, from(at)))
     });
@@ -47,7 +47,7 @@ pub(super) fn structs<'t>(line: TextLine<'t>) -> Option<(ReplyForm, TextLine<'t>
 
 /// Parses shards that were printed without field names: `[{[{0 5460}] [{ID 10.0.0.1 10.0.0.1  6379
 /// 0 master 224 online}]}]`.
-pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntry>, Wrong> {
+pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntry>, EntryError> {
     let mut entries = Vec::new();
     for shard in parts(line, "]} {[") {
         let [slots, nodes @ ..] = &parts(shard, "] [{")[..] else { continue };
@@ -58,11 +58,11 @@ pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntr
             let words = parts(TextLine { text: &node.text[..end], ..node }, " ");
             if words.len() != FIELDS.len() {
                 let end = node.at + end;
-                return Err((Problem::CutOff("the remaining fields of the node"), end..end));
+                return Err((ListingErrorKind::CutOff("the remaining fields of the node"), end..end));
             }
             let values = words.iter().map(|word| ListedValue::new(word.text, word.at));
-            let said: Vec<_> = FIELDS.into_iter().zip(values).collect();
-            members.push(shards::member(&said, ids)?);
+            let fields: Vec<_> = FIELDS.into_iter().zip(values).collect();
+            members.push(shards::member(&fields, ids)?);
         }
         entries.extend(shards::shard(slots, members));
     }
@@ -70,7 +70,7 @@ pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntr
 }
 
 /// Parses slot ranges such as `0 5460} {7000 7001`, ignoring all brackets.
-fn ranges(line: TextLine<'_>) -> Result<SlotSet, Wrong> {
+fn ranges(line: TextLine<'_>) -> Result<SlotSet, EntryError> {
     let mut slots = SlotSet::default();
     let numbers = line.text.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty());
     let numbers: Vec<Option<Slot>> =
@@ -78,7 +78,7 @@ fn ranges(line: TextLine<'_>) -> Result<SlotSet, Wrong> {
     for range in numbers.chunks(2) {
         match range {
             [Some(first), Some(last)] if first <= last => slots.insert_run(*first, *last),
-            _ => return Err((Problem::NoSlots, line.place())),
+            _ => return Err((ListingErrorKind::NoSlots, line.span())),
         }
     }
     Ok(slots)

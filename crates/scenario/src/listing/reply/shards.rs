@@ -1,10 +1,10 @@
 //! Parses CLUSTER SHARDS, which lists each shard's slots and the fields of its nodes.
 
-use crate::listing::Problem;
-use crate::listing::entry::{ListedEntry, ListedFlags, ListedHealth, Wrong};
+use crate::listing::ListingErrorKind;
+use crate::listing::entry::{ListedEntry, ListedFlags, ListedHealth, EntryError};
 use crate::listing::host::ListedHost;
 use crate::listing::ids::ListedIds;
-use crate::listing::reply::{ReplyRest, cut_off};
+use crate::listing::reply::{ReplyCursor, truncated};
 use crate::listing::values::ListedValue;
 use sim_store::id::NodeId;
 use sim_store::slot::SlotSet;
@@ -38,7 +38,7 @@ pub(super) struct ShardMember<'t> {
     last: ListedValue<'t>,
 }
 
-pub(super) fn read(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> {
+pub(super) fn read(mut reply: ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, EntryError> {
     let mut entries = Vec::new();
     // The first key of a shard varies, because some libraries sort the keys.
     let first_key = reply.text(0);
@@ -53,7 +53,7 @@ pub(super) fn read(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wro
                 // Valkey's shard ID comes first if the keys are sorted.
                 "id" => _ = reply.next(),
                 "nodes" => members = nodes(&mut reply, key)?,
-                _ => return Err((Problem::NoShard, key.place())),
+                _ => return Err((ListingErrorKind::NoShard, key.span())),
             }
         }
         entries.extend(shard(slots, members));
@@ -62,69 +62,69 @@ pub(super) fn read(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wro
 }
 
 fn nodes<'t>(
-    reply: &mut ReplyRest<'_, 't>,
+    reply: &mut ReplyCursor<'_, 't>,
     key: ListedValue<'t>,
-) -> Result<Vec<ShardMember<'t>>, Wrong> {
+) -> Result<Vec<ShardMember<'t>>, EntryError> {
     let mut members = Vec::new();
     while reply.peek().is_some_and(|key| !matches!(key.text, "slots" | "nodes")) {
         members.extend(node(reply)?);
     }
-    if members.is_empty() { cut_off(key.place(), "the nodes of this shard") } else { Ok(members) }
+    if members.is_empty() { truncated(key.span(), "the nodes of this shard") } else { Ok(members) }
 }
 
 /// Parses one node, which ends when a field name repeats. Returns `None` for the shard ID that
 /// Valkey appends after the last node.
-fn node<'t>(reply: &mut ReplyRest<'_, 't>) -> Result<Option<ShardMember<'t>>, Wrong> {
-    let mut said: Vec<(&str, ListedValue<'t>)> = Vec::new();
+fn node<'t>(reply: &mut ReplyCursor<'_, 't>) -> Result<Option<ShardMember<'t>>, EntryError> {
+    let mut fields: Vec<(&str, ListedValue<'t>)> = Vec::new();
     while let Some(key) = reply.peek() {
         let is_over = matches!(key.text, "slots" | "nodes")
-            || said.iter().any(|(known, _)| *known == key.text);
+            || fields.iter().any(|(known, _)| *known == key.text);
         if is_over {
             break;
         }
         reply.next();
         let is_empty = matches!(reply.text(0), "slots" | "nodes") || NAMES.contains(&reply.text(0));
         if is_empty {
-            said.push((key.text, ListedValue { text: "", ..key }));
+            fields.push((key.text, ListedValue { text: "", ..key }));
             continue;
         }
-        let Some(value) = reply.next() else { return cut_off(key.place(), "a value for this field") };
-        said.push((key.text, value));
+        let Some(value) = reply.next() else { return truncated(key.span(), "a value for this field") };
+        fields.push((key.text, value));
     }
-    if matches!(&said[..], [("id", _)]) {
+    if matches!(&fields[..], [("id", _)]) {
         return Ok(None);
     }
-    member(&said, reply.ids).map(Some)
+    member(&fields, reply.ids).map(Some)
 }
 
 /// Builds a shard member from its fields.
 pub(super) fn member<'t>(
-    said: &[(&str, ListedValue<'t>)],
+    fields: &[(&str, ListedValue<'t>)],
     ids: &ListedIds,
-) -> Result<ShardMember<'t>, Wrong> {
-    let (Some(first), Some(last)) = (said.first(), said.last()) else {
-        return Err((Problem::NoShard, 0..0));
+) -> Result<ShardMember<'t>, EntryError> {
+    let (Some(first), Some(last)) = (fields.first(), fields.last()) else {
+        return Err((ListingErrorKind::NoShard, 0..0));
     };
     let (first, last) = (first.1, last.1);
-    let value = |name: &str| said.iter().find(|(key, _)| *key == name).map(|(_, value)| *value);
-    let must = |name: &str, missing| value(name).map_or_else(|| cut_off(last.place(), missing), Ok);
+    let value = |name: &str| fields.iter().find(|(key, _)| *key == name).map(|(_, value)| *value);
+    let must = |name: &str, missing| value(name).map_or_else(|| truncated(last.span(), missing), Ok);
     let id = must("id", "the node ID")?;
     let role = must("role", "the node's role")?;
     let is_open = |port: &ListedValue<'_>| port.text != "0";
     let port = value("port").filter(is_open).or(value("tls-port"));
-    let port = port.map_or_else(|| cut_off(last.place(), "the node's port"), Ok)?;
+    let port = port.map_or_else(|| truncated(last.span(), "the node's port"), Ok)?;
     let name = value("hostname").map(|name| name.text).filter(|name| !name.is_empty());
     let addresses = ["ip", "endpoint", "hostname"].into_iter().filter_map(value);
     let host = addresses.filter_map(|value| ListedHost::read(value.text).ok().flatten()).next();
     Ok(ShardMember {
-        id: ids.read(id.text).map_err(|problem| (problem, id.place()))?,
+        id: ids.read(id.text).map_err(|problem| (problem, id.span()))?,
         host,
-        port: port.number().ok_or((Problem::NoNumber, port.place()))?,
+        port: port.number().ok_or((ListingErrorKind::NoNumber, port.span()))?,
         host_name: name.map(str::to_owned),
         is_master: match role.text {
             "master" | "primary" => true,
             "slave" | "replica" => false,
-            _ => return Err((Problem::NoFlags, role.place())),
+            _ => return Err((ListingErrorKind::NoFlags, role.span())),
         },
         health: value("health").map_or("online", |health| health.text),
         offset: value("replication-offset").and_then(|offset| offset.number()).unwrap_or(0),
@@ -143,7 +143,7 @@ pub(super) fn shard(slots: SlotSet, members: Vec<ShardMember<'_>>) -> Vec<Listed
     let master = masters.max_by_key(|member| (runs(member), member.offset)).map(|master| master.id);
     let entry = |member: ShardMember<'_>| {
         let is_master = Some(member.id) == master;
-        let health = if runs(&member) { ListedHealth::Reached } else { ListedHealth::Failed };
+        let health = if runs(&member) { ListedHealth::Healthy } else { ListedHealth::Failed };
         ListedEntry {
             id: member.id,
             host: member.host,
@@ -154,7 +154,7 @@ pub(super) fn shard(slots: SlotSet, members: Vec<ShardMember<'_>>) -> Vec<Listed
             config_epoch: 0,
             slots: if is_master { slots.clone() } else { SlotSet::default() },
             open: Vec::new(),
-            place: member.first.at.min(member.last.at)..member.last.place().end,
+            span: member.first.at.min(member.last.at)..member.last.span().end,
         }
     };
     members.into_iter().map(entry).collect()

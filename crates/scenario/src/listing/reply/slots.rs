@@ -2,12 +2,12 @@
 
 use indexmap::IndexMap;
 
-use crate::listing::entry::{ListedEntry, ListedFlags, Wrong};
+use crate::listing::entry::{ListedEntry, ListedFlags, EntryError};
 use crate::listing::host::ListedHost;
 use crate::listing::lines::TextWord;
-use crate::listing::reply::{ReplyRest, cut_off};
+use crate::listing::reply::{ReplyCursor, truncated};
 use crate::listing::values::ListedValue;
-use crate::listing::{Place, Problem};
+use crate::listing::{TextRange, ListingErrorKind};
 use crate::listing::{entry, ids};
 use sim_store::id::NodeId;
 use sim_store::slot::{Slot, SlotSet};
@@ -19,7 +19,7 @@ pub(super) const LABELS: [&str; 7] =
 /// Field names that go-redis and node-redis add.
 const NAMES: [&str; 9] = ["from", "to", "nodes", "id", "addr", "ip", "host", "port", "metadata"];
 
-pub(super) fn read(reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> {
+pub(super) fn read(reply: ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, EntryError> {
     if reply.text(0) != "from" {
         return ranges(reply);
     }
@@ -29,19 +29,19 @@ pub(super) fn read(reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> 
         |value: &&ListedValue<'_>| NAMES.contains(&value.text) && !(has_addr && value.text == "ip");
     let values: Vec<ListedValue<'_>> =
         reply.values.iter().filter(|value| !is_name(value)).copied().collect();
-    ranges(ReplyRest { values: &values, ids: reply.ids })
+    ranges(ReplyCursor { values: &values, ids: reply.ids })
 }
 
-fn ranges(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> {
+fn ranges(mut reply: ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, EntryError> {
     let mut entries: IndexMap<NodeId, ListedEntry> = IndexMap::new();
     while let (Some(first), Some(last)) = (reply.next(), reply.next()) {
         let slot = |text: &str| text.parse().ok().and_then(Slot::new);
-        let place = first.at..last.place().end;
+        let span = first.at..last.span().end;
         let (Some(from), Some(to)) = (slot(first.text), slot(last.text)) else {
-            return Err((Problem::NoSlots, place));
+            return Err((ListingErrorKind::NoSlots, span));
         };
         if from > to {
-            return Err((Problem::NoSlots, place));
+            return Err((ListingErrorKind::NoSlots, span));
         }
         let mut master = None;
         while let Some(mut entry) = node(&mut reply)? {
@@ -59,7 +59,7 @@ fn ranges(mut reply: ReplyRest<'_, '_>) -> Result<Vec<ListedEntry>, Wrong> {
             }
         }
         if master.is_none() {
-            return cut_off(place, "the master of these slots");
+            return truncated(span, "the master of these slots");
         }
     }
     Ok(entries.into_values().collect())
@@ -70,21 +70,21 @@ struct Identity {
     id: NodeId,
     host: Option<ListedHost>,
     port: u16,
-    place: Place,
+    place: TextRange,
 }
 
 /// Parses a node's address, port, ID and optional metadata. Returns `None` at the start of the next
 /// range.
-fn node(reply: &mut ReplyRest<'_, '_>) -> Result<Option<ListedEntry>, Wrong> {
-    reply.pass(&LABELS);
-    let identity = if is_of_go(reply) { of_go(reply)? } else { identity(reply)? };
+fn node(reply: &mut ReplyCursor<'_, '_>) -> Result<Option<ListedEntry>, EntryError> {
+    reply.skip(&LABELS);
+    let identity = if is_go_node(reply) { go_identity(reply)? } else { identity(reply)? };
     let Some(Identity { id, mut host, port, place }) = identity else { return Ok(None) };
     let mut host_name = None;
     // Metadata is a list of non-numeric key-value pairs, such as `hostname cache-1`.
-    let is_pair = |reply: &ReplyRest<'_, '_>| {
+    let is_pair = |reply: &ReplyCursor<'_, '_>| {
         let is_text =
             |at: usize| reply.values.get(at).is_some_and(|value| value.number::<u64>().is_none());
-        is_text(0) && is_text(1) && !LABELS.contains(&reply.text(0)) && !is_of_go(reply)
+        is_text(0) && is_text(1) && !LABELS.contains(&reply.text(0)) && !is_go_node(reply)
     };
     while is_pair(reply) {
         let (name, value) = (reply.text(0), reply.text(1));
@@ -111,16 +111,16 @@ fn node(reply: &mut ReplyRest<'_, '_>) -> Result<Option<ListedEntry>, Wrong> {
         config_epoch: 0,
         slots: SlotSet::default(),
         open: Vec::new(),
-        place,
+        span: place,
     }))
 }
 
 /// Parses `10.0.0.1 6379 ID`.
-fn identity(reply: &mut ReplyRest<'_, '_>) -> Result<Option<Identity>, Wrong> {
+fn identity(reply: &mut ReplyCursor<'_, '_>) -> Result<Option<Identity>, EntryError> {
     let Some(first) = reply.peek() else { return Ok(None) };
     // Raw output prints an unknown endpoint as a blank line, which leaves only the port and the ID.
     let is_port = first.number::<u64>().is_some();
-    if is_port && ids::whole(reply.text(1)).is_none() {
+    if is_port && ids::parse_full(reply.text(1)).is_none() {
         return Ok(None);
     }
     reply.next();
@@ -128,34 +128,34 @@ fn identity(reply: &mut ReplyRest<'_, '_>) -> Result<Option<Identity>, Wrong> {
         true => (ListedValue { text: "", ..first }, Some(first)),
         false => (first, reply.next()),
     };
-    let Some(port) = port else { return cut_off(host.place(), "the node's port") };
-    let number = port.number().ok_or((Problem::NoNumber, port.place()))?;
-    let known = ListedHost::read(host.text).map_err(|()| (Problem::NoAddress, host.place()))?;
+    let Some(port) = port else { return truncated(host.span(), "the node's port") };
+    let number = port.number().ok_or((ListingErrorKind::NoNumber, port.span()))?;
+    let known = ListedHost::read(host.text).map_err(|()| (ListingErrorKind::NoAddress, host.span()))?;
     // redis-py omits IDs, in which case a number starts the next range.
     let next = reply.peek().filter(|value| value.number::<u64>().is_none());
     let next = next.and_then(|value| Some((reply.ids.read(value.text).ok()?, value)));
     let (id, end) = match next {
         Some((id, value)) => {
             reply.next();
-            (id, value.place().end)
+            (id, value.span().end)
         }
-        None => match reply.ids.made_up(host.text, number) {
-            Some(id) => (id, port.place().end),
-            None => return cut_off(port.place(), "the node ID"),
+        None => match reply.ids.synthesise(host.text, number) {
+            Some(id) => (id, port.span().end),
+            None => return truncated(port.span(), "the node ID"),
         },
     };
     Ok(Some(Identity { id, host: known, port: number, place: host.at..end }))
 }
 
 /// Returns true if the next node is in go-redis format: `ID 10.0.0.1:6379`.
-fn is_of_go(reply: &ReplyRest<'_, '_>) -> bool {
-    ids::whole(reply.text(0)).is_some() && entry::is_endpoint(reply.text(1))
+fn is_go_node(reply: &ReplyCursor<'_, '_>) -> bool {
+    ids::parse_full(reply.text(0)).is_some() && entry::is_endpoint(reply.text(1))
 }
 
-fn of_go(reply: &mut ReplyRest<'_, '_>) -> Result<Option<Identity>, Wrong> {
+fn go_identity(reply: &mut ReplyCursor<'_, '_>) -> Result<Option<Identity>, EntryError> {
     let (Some(id), Some(address)) = (reply.next(), reply.next()) else { return Ok(None) };
     let (host, port, _) = entry::endpoint(TextWord { text: address.text, at: address.at })?;
-    let place = id.at..address.place().end;
-    let id = reply.ids.read(id.text).map_err(|problem| (problem, id.place()))?;
-    Ok(Some(Identity { id, host, port, place }))
+    let span = id.at..address.span().end;
+    let id = reply.ids.read(id.text).map_err(|problem| (problem, id.span()))?;
+    Ok(Some(Identity { id, host, port, place: span }))
 }

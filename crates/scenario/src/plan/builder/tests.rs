@@ -25,11 +25,11 @@ fn kill(node: u32) -> Step {
 }
 
 fn messages(result: Result<Plan, Box<Rejected>>) -> Vec<String> {
-    result.unwrap_err().diagnostics.into_iter().map(|mistake| mistake.message).collect()
+    result.unwrap_err().diagnostics.into_iter().map(|error| error.message).collect()
 }
 
 #[test]
-fn generated_steps_equal_the_steps_that_their_lines_load_as() {
+fn generated_steps_match_their_parsed_lines() {
     let (second, moved) = (Span::secs(1), "10.0.0.9:7002".parse().unwrap());
     let mut script = builder("wait 1s");
     script.push(TimedStep { after: Some(second), ..kill(0).lasting(second) });
@@ -71,7 +71,7 @@ fn an_invalid_sequence_is_rejected_as_in_a_file() {
 }
 
 #[test]
-fn a_step_that_no_file_could_contain_is_rejected() {
+fn unwritable_step_is_rejected() {
     for step in [
         kill(3).into(),
         Step::Process(ProcessAction::Kill, Vec::new()).into(),
@@ -85,15 +85,15 @@ fn a_step_that_no_file_could_contain_is_rejected() {
 }
 
 #[test]
-fn parsed_lines_see_earlier_names_and_errors_point_into_them() {
+fn parsed_lines_use_earlier_names_and_have_spans() {
     let mut script = builder("let victim = any master");
-    script.parse(&[Added { place: "the fault", text: "kill {victim}" }]);
+    script.parse(&[ExtraStep { place: "the fault", text: "kill {victim}" }]);
     assert!(script.clone().finish().unwrap().steps[1].has_names);
-    script.parse(&[Added { place: "the fault", text: "pause 7009" }]);
+    script.parse(&[ExtraStep { place: "the fault", text: "pause 7009" }]);
     let Rejected { source, diagnostics } = *script.finish().unwrap_err();
-    let [mistake] = &diagnostics[..] else { panic!("{diagnostics:?}") };
-    assert_eq!(source.piece(mistake.span.start).name, "the fault");
-    assert_eq!(source.text(&mistake.span), "7009");
+    let [error] = &diagnostics[..] else { panic!("{diagnostics:?}") };
+    assert_eq!(source.piece(error.span.start).name, "the fault");
+    assert_eq!(source.text(&error.span), "7009");
 }
 
 #[test]

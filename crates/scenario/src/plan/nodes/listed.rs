@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use crate::diagnostic::Diagnostic;
 use crate::file::{ClusterTable, Directive, Directives, ZoneHosts};
-use crate::listing::{self, ListedNode, Mistake, Place};
+use crate::listing::{self, ListedNode, ListingError, TextRange};
 use crate::located::Located;
 use crate::plan::nodes::{Builder, Formed};
 use crate::plan::{Formation, start};
 use crate::roster::GroupKind;
-use crate::source::Bytes;
+use crate::source::ByteSpan;
 use sim_engine::network::NodeNo;
 use sim_engine::world::FormedMaster;
 use sim_node::config::Mode;
@@ -23,12 +23,12 @@ impl Builder<'_, '_> {
         text: &Located<String>,
         cluster: &ClusterTable,
     ) -> Option<Formed> {
-        self.only_the_listing_makes_nodes(cluster);
+        self.reject_conflicting_keys(cluster);
         self.must_be_in_cluster_mode();
         let listing = match listing::read(&text.value) {
             Ok(listing) => listing,
-            Err(mistakes) => {
-                self.reader.mistakes.extend(mistakes_in(text, mistakes));
+            Err(errors) => {
+                self.reader.errors.extend(listing_diagnostics(text, errors));
                 return None;
             }
         };
@@ -36,14 +36,14 @@ impl Builder<'_, '_> {
             listing.nodes.iter().partition(|node| node.is_up);
         if up.is_empty() {
             let message = "all nodes of this cluster are down";
-            let mistake =
+            let error =
                 Diagnostic::new(message, text.span.clone(), "expected at least one running node");
-            self.reader.complain(mistake);
+            self.reader.report(error);
             return None;
         }
         let mut numbers = BTreeMap::new();
         for node in up.iter().chain(&down) {
-            numbers.insert(node.id, self.listed_node(node, place(text, &node.place))?);
+            numbers.insert(node.id, self.listed_node(node, span_in(text, &node.place))?);
         }
         if let Some(zones) = &cluster.zone_hosts {
             self.zones_of_hosts(&zones.value, &listing.nodes, &numbers);
@@ -56,7 +56,7 @@ impl Builder<'_, '_> {
     }
 
     /// Reports `[cluster]` keys that conflict with `nodes`.
-    fn only_the_listing_makes_nodes(&mut self, cluster: &ClusterTable) {
+    fn reject_conflicting_keys(&mut self, cluster: &ClusterTable) {
         let masters = Some(&cluster.masters.span).filter(|span| !span.is_empty());
         let keys = [
             ("masters", masters),
@@ -69,21 +69,21 @@ impl Builder<'_, '_> {
             let Some(span) = span else { continue };
             let message = format!("`{key}` has no effect");
             let label = "the cluster is already defined by `nodes`";
-            let mistake = Diagnostic::new(message, span.clone(), label);
+            let error = Diagnostic::new(message, span.clone(), label);
             let hint =
                 (key == "zones").then(|| "use `zone-hosts` to assign hosts to zones".to_owned());
-            self.reader.complain(mistake.maybe_hint(hint));
+            self.reader.report(error.maybe_hint(hint));
         }
     }
 
-    fn listed_node(&mut self, node: &ListedNode, place: Bytes) -> Option<NodeNo> {
-        let port = Located { value: node.address.port(), span: place.clone() };
-        self.port_is_possible(&port, Mode::Cluster);
+    fn listed_node(&mut self, node: &ListedNode, span: ByteSpan) -> Option<NodeNo> {
+        let port = Located { value: node.address.port(), span: span.clone() };
+        self.check_port(&port, Mode::Cluster);
         let own =
             node.never_takes_over.then(|| Directive::new("cluster-replica-no-failover", "yes"));
         let config =
             self.configure(port.value, &Directives(own.into_iter().collect()), self.version);
-        if !self.add(node.address, config, place) {
+        if !self.add(node.address, config, span) {
             return None;
         }
         self.nodes.last_mut()?.id = Some(node.id);
@@ -94,7 +94,7 @@ impl Builder<'_, '_> {
         }
         if let Some(name) = &node.host_name {
             let name = format!("{name}:{}", node.address.port());
-            self.roster.also_call(number, &name, listing::is_made_up(node.address.ip()));
+            self.roster.add_alias(number, &name, listing::is_synthetic(node.address.ip()));
         }
         Some(number)
     }
@@ -106,23 +106,23 @@ impl Builder<'_, '_> {
         nodes: &[ListedNode],
         numbers: &BTreeMap<NodeId, NodeNo>,
     ) {
-        let mut taken: BTreeMap<NodeNo, Bytes> = BTreeMap::new();
+        let mut taken: BTreeMap<NodeNo, ByteSpan> = BTreeMap::new();
         for (zone, hosts) in zones {
             let zone = Located { value: zone.clone(), span: hosts.span.clone() };
             for host in &hosts.value {
-                let mut its = nodes.iter().filter(|node| is_on(node, &host.value)).peekable();
-                if its.peek().is_none() {
+                let mut on_host = nodes.iter().filter(|node| is_on(node, &host.value)).peekable();
+                if on_host.peek().is_none() {
                     let message = format!("no node is on host `{}`", host.value);
                     let span = self.reader.inside_quotes(&host.span);
-                    let mistake = Diagnostic::new(message, span, "not in the listing");
+                    let error = Diagnostic::new(message, span, "not in the listing");
                     self.reader
-                        .complain(mistake.hint("use an address from the listing, or a prefix such as `10.0.1.*`"));
+                        .report(error.hint("use an address from the listing, or a prefix such as `10.0.1.*`"));
                 }
-                for number in its.filter_map(|node| numbers.get(&node.id)) {
+                for number in on_host.filter_map(|node| numbers.get(&node.id)) {
                     if let Some(first) = taken.insert(*number, host.span.clone()) {
                         let message = format!("node {} is in two zones", self.roster.name(*number));
-                        let mistake = Diagnostic::new(message, host.span.clone(), "assigned again here");
-                        self.reader.complain(mistake.see(first, "first assigned here"));
+                        let error = Diagnostic::new(message, host.span.clone(), "assigned again here");
+                        self.reader.report(error.see(first, "first assigned here"));
                         return;
                     }
                     self.join(GroupKind::Zone, &zone, *number);
@@ -158,7 +158,7 @@ fn masters(nodes: &[ListedNode], numbers: &BTreeMap<NodeId, NodeNo>) -> Vec<Form
 
 /// Maps a range within a listing to a source span. Falls back to the whole string if it contains
 /// escapes.
-pub(in crate::plan) fn place(text: &Located<String>, part: &Place) -> Bytes {
+pub(in crate::plan) fn span_in(text: &Located<String>, part: &TextRange) -> ByteSpan {
     match text.span.len() == text.value.len() {
         true => text.span.start + part.start..text.span.start + part.end,
         false => text.span.clone(),
@@ -166,17 +166,17 @@ pub(in crate::plan) fn place(text: &Located<String>, part: &Place) -> Bytes {
 }
 
 /// Converts the errors in a listing to diagnostics.
-pub(crate) fn mistakes_in(text: &Located<String>, mistakes: Vec<Mistake>) -> Vec<Diagnostic> {
-    mistakes.into_iter().map(|mistake| diagnostic(text, mistake)).collect()
+pub(crate) fn listing_diagnostics(text: &Located<String>, errors: Vec<ListingError>) -> Vec<Diagnostic> {
+    errors.into_iter().map(|error| diagnostic(text, error)).collect()
 }
 
-fn diagnostic(text: &Located<String>, mistake: Mistake) -> Diagnostic {
-    let Mistake { problem, place: part, see } = mistake;
+fn diagnostic(text: &Located<String>, error: ListingError) -> Diagnostic {
+    let ListingError { problem, place: part, see } = error;
     let hint = problem.hint().map(str::to_owned);
-    let found = Diagnostic::new(problem.to_string(), place(text, &part), problem.expected());
+    let found = Diagnostic::new(problem.to_string(), span_in(text, &part), problem.expected());
     let found = found.maybe_hint(hint);
     match see {
-        Some((other, label)) => found.see(place(text, &other), label),
+        Some((other, label)) => found.see(span_in(text, &other), label),
         None => found,
     }
 }

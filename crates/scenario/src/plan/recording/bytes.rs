@@ -3,16 +3,16 @@
 use std::fmt::Write as _;
 
 /// The maximum decoded length, which protects against untrusted recordings.
-const LONGEST: usize = 64 << 20;
+const MAX_LENGTH: usize = 64 << 20;
 /// The minimum length of a run that is worth encoding as `byte*count`.
-const ROW_MIN: usize = 5;
+const MIN_RUN: usize = 5;
 
 /// Appends the encoded bytes, with a space before each word.
 pub(super) fn write(bytes: &[u8], text: &mut String) {
     let mut is_open = false;
     for row in bytes.chunk_by(|one, next| one == next) {
         let byte = row[0];
-        if row.len() < ROW_MIN {
+        if row.len() < MIN_RUN {
             if !std::mem::replace(&mut is_open, true) {
                 text.push(' ');
             }
@@ -35,7 +35,7 @@ pub(super) fn read(text: &str) -> Option<Vec<u8>> {
             Some(_) => return None,
             None => (word, 1),
         };
-        if !digits.len().is_multiple_of(2) || times > LONGEST - bytes.len().min(LONGEST) {
+        if !digits.len().is_multiple_of(2) || times > MAX_LENGTH - bytes.len().min(MAX_LENGTH) {
             return None;
         }
         for pair in digits.as_bytes().chunks_exact(2) {
@@ -53,7 +53,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn rows_are_short() {
+    fn runs_are_compressed() {
         let mut text = String::new();
         write(&[&b"RC"[..], &[0; 2_048], &[1, 1]].concat(), &mut text);
         assert_eq!(text, " 5243 00*2048 0101");
@@ -63,14 +63,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bytes_are_read_as_they_were(bytes in prop::collection::vec(0..4_u8, 0..200)) {
+        fn bytes_round_trip(bytes in prop::collection::vec(0..4_u8, 0..200)) {
             let mut text = String::new();
             write(&bytes, &mut text);
             prop_assert_eq!(read(&text), Some(bytes));
         }
 
         #[test]
-        fn any_text_is_read_or_refused(text in "[0-9a-f* é]{0,12}") {
+        fn arbitrary_text_never_panics(text in "[0-9a-f* é]{0,12}") {
             let _ = read(&text);
         }
     }

@@ -9,7 +9,7 @@ use crate::plan::validate::{KnownStatus, ScriptCheck};
 use crate::units;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
-use sim_engine::world::traps::Trap;
+use sim_engine::world::interception::Interception;
 use sim_store::time::Wall;
 
 /// The faults that earlier steps may have left active.
@@ -42,44 +42,44 @@ impl Default for FaultsInForce {
 impl ScriptCheck<'_> {
     /// Assumes that any fault may be active, after a fault with unknown timing.
     pub(super) fn anything_may_be_broken(&mut self) {
-        self.broken = FaultsInForce {
+        self.active_faults = FaultsInForce {
             cut: true,
             held: true,
             armed: true,
             copied: self.roster.all().collect(),
             jumps: None,
         };
-        self.status.fill(KnownStatus::Unclear);
+        self.status.fill(KnownStatus::Unknown);
     }
 
     /// Checks the faults of one step, which are all of the same kind.
     pub(super) fn faults(&mut self, faults: &[Fault], step: &PlannedStep) {
         match faults {
-            [Fault::Partition(_) | Fault::Cut(_)] => self.broken.cut = true,
+            [Fault::Partition(_) | Fault::Cut(_)] => self.active_faults.cut = true,
             [fault @ (Fault::Heal | Fault::Mend(_))] => {
-                if !self.broken.cut {
+                if !self.active_faults.cut {
                     let hint = "add a partition first, such as `partition 7000 | rest`";
-                    self.nothing_to("there is no partition to heal", step, hint);
+                    self.report_no_effect("there is no partition to heal", step, hint);
                 }
-                self.broken.cut &= *fault != Fault::Heal;
+                self.active_faults.cut &= *fault != Fault::Heal;
             }
-            [Fault::Trap(_, Trap::Hold), ..] => self.broken.held = true,
-            [Fault::Release(..), ..] if !self.broken.held => {
+            [Fault::Trap(_, Interception::Hold), ..] => self.active_faults.held = true,
+            [Fault::Release(..), ..] if !self.active_faults.held => {
                 let hint = "hold messages first, for example with `hold PONG 7001 -> 7003`";
-                self.nothing_to("there are no held messages to release", step, hint);
+                self.report_no_effect("there are no held messages to release", step, hint);
             }
-            [Fault::Disarm(_), ..] if !self.broken.armed => {
+            [Fault::Disarm(_), ..] if !self.active_faults.armed => {
                 let hint = "set one first, for example with `crash 7001 before fsync`";
-                self.nothing_to("there is no crash point to disarm", step, hint);
+                self.report_no_effect("there is no crash point to disarm", step, hint);
             }
             [Fault::Snapshot(_), ..] if step.has_names => {
-                self.broken.copied.extend(self.roster.all());
+                self.active_faults.copied.extend(self.roster.all());
             }
             // The node is a placeholder, which is only resolved at run time.
             _ if step.has_names => {
-                self.broken.armed |= matches!(faults, [Fault::Arm(..)]);
+                self.active_faults.armed |= matches!(faults, [Fault::Arm(..)]);
                 if matches!(faults, [Fault::ClockJump(..), ..]) {
-                    self.broken.jumps = None;
+                    self.active_faults.jumps = None;
                 }
             }
             _ => faults.iter().for_each(|fault| self.fault(fault, step)),
@@ -91,15 +91,15 @@ impl ScriptCheck<'_> {
         match *fault {
             Fault::Arm(node, _) => {
                 self.must_run(node, step);
-                self.status[node.index()] = KnownStatus::Unclear;
-                self.broken.armed = true;
+                self.status[node.index()] = KnownStatus::Unknown;
+                self.active_faults.armed = true;
             }
             Fault::Move(node, _) => {
                 self.must_not_run(node, step, "only a stopped node can be moved");
             }
             Fault::ClockJump(node, by) => self.clock_jumps(node, by, step),
             Fault::Snapshot(node) => {
-                self.broken.copied.insert(node);
+                self.active_faults.copied.insert(node);
             }
             Fault::Restore(node) => {
                 self.must_not_run(node, step, "the disk can only be changed while the node is stopped");
@@ -114,7 +114,7 @@ impl ScriptCheck<'_> {
 
     /// Reports a clock jump that is certain to leave the supported date range.
     fn clock_jumps(&mut self, node: NodeNo, by: i64, step: &PlannedStep) {
-        let Some(jumps) = &mut self.broken.jumps else { return };
+        let Some(jumps) = &mut self.active_faults.jumps else { return };
         let jumped = jumps.entry(node).or_default();
         *jumped = jumped.saturating_add(by);
         let offset = self.nodes[node.index()].clock_offset.saturating_add(*jumped);
@@ -122,38 +122,38 @@ impl ScriptCheck<'_> {
         let passed = [self.earliest.0 / 10 * 9, self.limit.as_micros().saturating_mul(2)];
         let shown = passed
             .map(|passed| Wall(self.start.0.saturating_add(passed).saturating_add_signed(offset)));
-        if !shown.into_iter().any(units::can_be_lived_in) {
+        if !shown.into_iter().any(units::is_supported_date) {
             let label = "the clock must stay between the years 1970 and 2099";
             let message = "the clock would be out of range";
-            self.mistakes.push(Diagnostic::new(message, step.span.clone(), label));
+            self.errors.push(Diagnostic::new(message, step.span.clone(), label));
         }
     }
 
-    fn nothing_to(&mut self, message: &str, step: &PlannedStep, hint: &str) {
-        let mistake = Diagnostic::new(message, step.span.clone(), "this step would have no effect");
-        self.mistakes.push(mistake.hint(hint));
+    fn report_no_effect(&mut self, message: &str, step: &PlannedStep, hint: &str) {
+        let error = Diagnostic::new(message, step.span.clone(), "this step would have no effect");
+        self.errors.push(error.hint(hint));
     }
 
     fn must_be_copied(&mut self, node: NodeNo, step: &PlannedStep) {
-        if !self.broken.copied.contains(&node) {
+        if !self.active_faults.copied.contains(&node) {
             let name = self.roster.name(node);
             let message = format!("node {name} has no disk snapshot");
             let hint = format!("add `snapshot {name}` before this step");
-            self.nothing_to(&message, step, &hint);
+            self.report_no_effect(&message, step, &hint);
         }
     }
 
     /// Reports an error if the node is certain to be running.
     fn must_not_run(&mut self, node: NodeNo, step: &PlannedStep, label: &str) {
         let since = match &self.status[node.index()] {
-            KnownStatus::Runs(since) => since.clone(),
+            KnownStatus::Running(since) => since.clone(),
             KnownStatus::Paused(since) => Some(since.clone()),
-            KnownStatus::NeverStarted | KnownStatus::Ended(_) | KnownStatus::Unclear => return,
+            KnownStatus::NeverStarted | KnownStatus::Ended(_) | KnownStatus::Unknown => return,
         };
         let name = self.roster.name(node);
-        let mut mistake = Diagnostic::new(format!("node {name} is still running"), step.span.clone(), label);
-        mistake.context.extend(since.map(|span| (span, "running since this step".to_owned())));
-        self.mistakes.push(mistake.hint(format!("add `stop {name}` before this step")));
+        let mut error = Diagnostic::new(format!("node {name} is still running"), step.span.clone(), label);
+        error.context.extend(since.map(|span| (span, "running since this step".to_owned())));
+        self.errors.push(error.hint(format!("add `stop {name}` before this step")));
     }
 
     /// Reports an error if the node is certain not to be running.
@@ -164,8 +164,8 @@ impl ScriptCheck<'_> {
             _ => return,
         };
         let message = format!("node {} {problem}", self.roster.name(node));
-        let mut mistake = Diagnostic::new(message, step.span.clone(), "a crash point needs a running node");
-        mistake.context.extend(by.map(|span| (span, "because of this step".to_owned())));
-        self.mistakes.push(mistake);
+        let mut error = Diagnostic::new(message, step.span.clone(), "a crash point needs a running node");
+        error.context.extend(by.map(|span| (span, "because of this step".to_owned())));
+        self.errors.push(error);
     }
 }

@@ -6,21 +6,21 @@ use std::net::SocketAddr;
 use crate::diagnostic::Diagnostic;
 use crate::plan::PlannedStep;
 use crate::plan::validate::{KnownStatus, ScriptCheck};
-use crate::step::{Command, Manner, ProcessAction, RedisCli, Step};
-use sim_engine::admin::contacts;
+use crate::step::{Command, CliRunMode, ProcessAction, RedisCli, Step};
+use sim_engine::admin::initial_addresses;
 use sim_engine::admin::tools::resolve;
 use sim_engine::network::NodeNo;
 
 /// Commands that do not change a node's state.
-const LOOKS: [&str; 6] =
+const READ_ONLY: [&str; 6] =
     ["ping", "info", "cluster info", "cluster nodes", "cluster slots", "dbsize"];
 
 /// The prompts that a redis-cli invocation shows.
 struct Prompts {
     /// Whether redis-cli prompts at all, unless it fails first.
-    asks: bool,
+    will_prompt: bool,
     /// The maximum number of input lines that redis-cli reads.
-    most: usize,
+    max_lines: usize,
     /// A description of the prompts, for diagnostics.
     questions: String,
 }
@@ -36,7 +36,7 @@ const RESHARD: [(&str, &str); 4] = [
 impl ScriptCheck<'_> {
     /// Returns true if redis-cli is certain to reach its first prompt. Later prompts depend on the
     /// answers.
-    pub(super) fn certainly_asks(&self, cli: &RedisCli) -> bool {
+    pub(super) fn always_prompts(&self, cli: &RedisCli) -> bool {
         if cli.reads_argument() {
             // With `-x`, redis-cli reads its input before it connects.
             return true;
@@ -45,7 +45,7 @@ impl ScriptCheck<'_> {
             let (ip, port) = resolve(&address).ok()?;
             self.roster.at(SocketAddr::new(ip, port))
         };
-        let contacts = contacts(&cli.words);
+        let contacts = initial_addresses(&cli.words);
         let named = contacts.len();
         let nodes: Option<BTreeSet<NodeNo>> = contacts.into_iter().map(node).collect();
         let is_certain = |nodes: &BTreeSet<NodeNo>| self.is_untouched && nodes.len() == named;
@@ -53,7 +53,7 @@ impl ScriptCheck<'_> {
         match cli.cluster_command() {
             Some("create") => {
                 let is_fresh = |node: &NodeNo| {
-                    let runs = matches!(self.status[node.index()], KnownStatus::Runs(_));
+                    let runs = matches!(self.status[node.index()], KnownStatus::Running(_));
                     runs && self.nodes[node.index()].nodes_conf.is_none()
                         && node.index() >= self.formed
                         && self.roster.is_member(*node)
@@ -76,7 +76,7 @@ fn replicas(cli: &RedisCli) -> Option<usize> {
 }
 
 /// Returns true if the step does not change any node, other than by starting it.
-pub(super) fn only_looks(step: &PlannedStep) -> bool {
+pub(super) fn is_read_only(step: &PlannedStep) -> bool {
     match &step.step {
         Step::Wait(_)
         | Step::WaitUntil(..)
@@ -92,38 +92,38 @@ pub(super) fn only_looks(step: &PlannedStep) -> bool {
             {
                 words = rest;
             }
-            LOOKS.contains(&words.join(" ").to_ascii_lowercase().as_str())
+            READ_ONLY.contains(&words.join(" ").to_ascii_lowercase().as_str())
         }
         Step::Command(_) => true,
         _ => false,
     }
 }
 
-/// Checks the number of input lines. `asks` is true if the first prompt is certain to appear.
+/// Checks the number of input lines. `will_prompt` is true if the first prompt is certain to appear.
 ///
 /// # Errors
 /// Fails if an answer is missing or a line would never be read.
-pub(super) fn check(cli: &RedisCli, step: &PlannedStep, asks: bool) -> Result<(), Diagnostic> {
+pub(super) fn check(cli: &RedisCli, step: &PlannedStep, will_prompt: bool) -> Result<(), Diagnostic> {
     let prompts = prompts(cli);
     // An aborted redis-cli may be killed before it prompts.
-    let may_die = matches!(cli.manner, Manner::Aborted(_));
-    if prompts.asks && asks && !may_die && cli.typed.is_empty() {
+    let may_die = matches!(cli.manner, CliRunMode::Aborted(_));
+    if prompts.will_prompt && will_prompt && !may_die && cli.typed.is_empty() {
         if cli.reads_argument() {
             let message = "missing input for the last argument";
-            let mistake = Diagnostic::new(message, step.span.clone(), prompts.questions);
-            return Err(mistake.hint("provide it in the next step, such as \"> hello\""));
+            let error = Diagnostic::new(message, step.span.clone(), prompts.questions);
+            return Err(error.hint("provide it in the next step, such as \"> hello\""));
         }
-        let mistake = Diagnostic::new("missing answer to a redis-cli prompt", step.span.clone(), prompts.questions);
-        return Err(mistake.hint(
+        let error = Diagnostic::new("missing answer to a redis-cli prompt", step.span.clone(), prompts.questions);
+        return Err(error.hint(
             "answer in the next step, such as \"> yes\", or pass an option such as `--cluster-yes`",
         ));
     }
-    match cli.typed.get(prompts.most) {
+    match cli.typed.get(prompts.max_lines) {
         None => Ok(()),
         Some(line) => {
             let message = "no redis-cli is waiting for this input";
-            let mistake = Diagnostic::new(message, line.span.clone(), "unexpected input line");
-            Err(mistake.see(step.span.clone(), prompts.questions))
+            let error = Diagnostic::new(message, line.span.clone(), "unexpected input line");
+            Err(error.see(step.span.clone(), prompts.questions))
         }
     }
 }
@@ -134,11 +134,11 @@ fn prompts(cli: &RedisCli) -> Prompts {
         None if cli.is_session() => Prompts::any(),
         None if cli.reads_argument() => {
             let questions = "with `-x`, redis-cli reads the last argument from its input".to_owned();
-            Prompts { asks: true, most: usize::MAX, questions }
+            Prompts { will_prompt: true, max_lines: usize::MAX, questions }
         }
         Some("create") if has("--cluster-yes") => Prompts::none(),
         Some("create") => {
-            Prompts { asks: true, most: 1, questions: "this command prompts for confirmation".to_owned() }
+            Prompts { will_prompt: true, max_lines: 1, questions: "this command prompts for confirmation".to_owned() }
         }
         Some("reshard") => {
             let open = RESHARD.iter().filter(|(option, _)| !has(option));
@@ -149,8 +149,8 @@ fn prompts(cli: &RedisCli) -> Prompts {
                     let questions = format!("this command prompts for {}", crate::suggest::join_list(&questions, "and"));
                     // An invalid answer repeats the prompt, so the number of lines is unbounded.
                     Prompts {
-                        asks: !has("--cluster-to") && !has("--cluster-from"),
-                        most: usize::MAX,
+                        will_prompt: !has("--cluster-to") && !has("--cluster-from"),
+                        max_lines: usize::MAX,
                         questions,
                     }
                 }
@@ -163,10 +163,10 @@ fn prompts(cli: &RedisCli) -> Prompts {
 
 impl Prompts {
     fn none() -> Prompts {
-        Prompts { asks: false, most: 0, questions: "this command does not prompt for input".to_owned() }
+        Prompts { will_prompt: false, max_lines: 0, questions: "this command does not prompt for input".to_owned() }
     }
 
     fn any() -> Prompts {
-        Prompts { asks: false, most: usize::MAX, questions: String::new() }
+        Prompts { will_prompt: false, max_lines: usize::MAX, questions: String::new() }
     }
 }

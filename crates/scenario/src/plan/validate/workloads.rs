@@ -4,8 +4,8 @@ use crate::condition::Comparison;
 use crate::diagnostic::Diagnostic;
 use crate::plan::validate::{KnownStatus, ScriptCheck};
 use crate::plan::{PlannedStep, WorkloadPlan};
-use crate::source::Bytes;
-use crate::step::{WorkloadOperand as Operand, WorkloadQuestion as Question};
+use crate::source::ByteSpan;
+use crate::step::{WorkloadOperand as Operand, WorkloadAssertion as Question};
 use crate::suggest;
 use sim_engine::network::Site;
 use sim_engine::workload::{Figure, Settings};
@@ -13,22 +13,22 @@ use sim_engine::workload::{Figure, Settings};
 /// The workloads and their state at the current step.
 pub(super) struct Workloads<'a> {
     plans: &'a [WorkloadPlan],
-    runs: Vec<Runs>,
+    runs: Vec<WorkloadState>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Runs {
-    NotYet,
+enum WorkloadState {
+    NotStarted,
     /// Running since the step at this span.
-    Since(Bytes),
-    NoMore,
+    Since(ByteSpan),
+    Stopped,
 }
 
 impl<'a> Workloads<'a> {
     pub(super) fn new(plans: &'a [WorkloadPlan]) -> Workloads<'a> {
         let runs = |plan: &WorkloadPlan| match plan.started {
-            true => Runs::Since(plan.span.clone()),
-            false => Runs::NotYet,
+            true => WorkloadState::Since(plan.span.clone()),
+            false => WorkloadState::NotStarted,
         };
         Workloads { plans, runs: plans.iter().map(runs).collect() }
     }
@@ -36,30 +36,30 @@ impl<'a> Workloads<'a> {
 
 impl ScriptCheck<'_> {
     /// Checks that each workload with `started = true` can reach a running node.
-    pub(super) fn workloads_begin(&mut self) {
+    pub(super) fn check_initial_workloads(&mut self) {
         for plan in self.workloads.plans.iter().filter(|plan| plan.started) {
-            self.must_reach_somebody(plan, plan.span.clone());
+            self.require_reachable_node(plan, plan.span.clone());
         }
     }
 
-    fn must_reach_somebody(&mut self, plan: &WorkloadPlan, at: Bytes) {
+    fn require_reachable_node(&mut self, plan: &WorkloadPlan, at: ByteSpan) {
         let never = |status: &KnownStatus| *status == KnownStatus::NeverStarted;
         let name = &plan.settings.name;
         if self.roster.members().next().is_none() {
             let message = format!("workload `{name}` has no cluster to write to");
             let label = "all nodes are standalone servers";
-            self.mistakes.push(Diagnostic::new(message, at, label));
+            self.errors.push(Diagnostic::new(message, at, label));
         } else if self.status.iter().all(never) {
             let message = format!("workload `{name}` cannot reach any node");
-            let mistake = Diagnostic::new(message, at, "no node has been started yet");
-            self.mistakes.push(mistake.hint("start the nodes first, with `start all`"));
+            let error = Diagnostic::new(message, at, "no node has been started yet");
+            self.errors.push(error.hint("start the nodes first, with `start all`"));
         } else if let Site::Beside(node) = plan.settings.site
             && never(&self.status[node.index()])
         {
             let message = format!("workload `{name}` is placed beside a node that was never started");
             let node = self.roster.name(node);
-            let mistake = Diagnostic::new(message, at, format!("{node} is not running"));
-            self.mistakes.push(mistake.hint(format!("start the node first, with `start {node}`")));
+            let error = Diagnostic::new(message, at, format!("{node} is not running"));
+            self.errors.push(error.hint(format!("start the node first, with `start {node}`")));
         }
     }
 
@@ -73,7 +73,7 @@ impl ScriptCheck<'_> {
             let hint = suggest::hint(name, names)
                 .unwrap_or_else(|| format!("add `[[workload]]` with `name = \"{name}\"`"));
             let label = "not defined in any `[[workload]]`";
-            self.mistakes.push(Diagnostic::new(message, step.span.clone(), label).hint(hint));
+            self.errors.push(Diagnostic::new(message, step.span.clone(), label).hint(hint));
         }
         found
     }
@@ -81,59 +81,59 @@ impl ScriptCheck<'_> {
     pub(super) fn start_workload(&mut self, name: &str, step: &PlannedStep) {
         let Some(number) = self.workload(name, step) else { return };
         let here = step.span.clone();
-        if let Runs::Since(since) = &self.workloads.runs[number] {
+        if let WorkloadState::Since(since) = &self.workloads.runs[number] {
             let message = format!("workload `{name}` is already running");
-            let mistake = Diagnostic::new(message, here.clone(), "started again here");
-            self.mistakes.push(mistake.see(since.clone(), "first started here"));
+            let error = Diagnostic::new(message, here.clone(), "started again here");
+            self.errors.push(error.see(since.clone(), "first started here"));
         }
-        self.workloads.runs[number] = Runs::Since(here.clone());
+        self.workloads.runs[number] = WorkloadState::Since(here.clone());
         let plans = self.workloads.plans;
-        self.must_reach_somebody(&plans[number], here);
+        self.require_reachable_node(&plans[number], here);
     }
 
     pub(super) fn stop_workload(&mut self, name: &str, step: &PlannedStep) {
         let Some(number) = self.workload(name, step) else { return };
-        if !matches!(self.workloads.runs[number], Runs::Since(_)) {
+        if !matches!(self.workloads.runs[number], WorkloadState::Since(_)) {
             let message = format!("workload `{name}` is not running");
-            let mistake = Diagnostic::new(message, step.span.clone(), "there is nothing to stop");
-            self.mistakes.push(mistake.hint(format!("add `start workload {name}` before this step")));
+            let error = Diagnostic::new(message, step.span.clone(), "there is nothing to stop");
+            self.errors.push(error.hint(format!("add `start workload {name}` before this step")));
         }
-        self.workloads.runs[number] = Runs::NoMore;
+        self.workloads.runs[number] = WorkloadState::Stopped;
     }
 
     /// Reports workloads that no step starts.
-    pub(super) fn workloads_have_begun(&mut self) {
+    pub(super) fn check_unused_workloads(&mut self) {
         for (plan, runs) in self.workloads.plans.iter().zip(&self.workloads.runs) {
-            if *runs == Runs::NotYet {
+            if *runs == WorkloadState::NotStarted {
                 let name = &plan.settings.name;
                 let message = format!("workload `{name}` is never started");
-                let mistake = Diagnostic::new(message, plan.span.clone(), "defined here");
+                let error = Diagnostic::new(message, plan.span.clone(), "defined here");
                 let hint = format!("add a `start workload {name}` step, or set `started = true`");
-                self.mistakes.push(mistake.hint(hint));
+                self.errors.push(error.hint(hint));
             }
         }
     }
 
-    pub(super) fn expect_workload(&mut self, name: &str, asked: Question, step: &PlannedStep) {
+    pub(super) fn expect_workload(&mut self, name: &str, check: Question, step: &PlannedStep) {
         let Some(number) = self.workload(name, step) else { return };
-        if let Some(why) = nothing_to_expect(&self.workloads.plans[number].settings, asked) {
+        if let Some(why) = why_trivial(&self.workloads.plans[number].settings, check) {
             let message = "this assertion checks nothing";
-            self.mistakes.push(Diagnostic::new(message, step.span.clone(), why));
+            self.errors.push(Diagnostic::new(message, step.span.clone(), why));
         }
-        if self.workloads.runs[number] == Runs::NotYet {
+        if self.workloads.runs[number] == WorkloadState::NotStarted {
             let message = format!("workload `{name}` was never started");
-            let mistake = Diagnostic::new(message, step.span.clone(), "this step needs the workload's results");
-            self.mistakes.push(mistake.hint(format!("add `start workload {name}` before this step")));
+            let error = Diagnostic::new(message, step.span.clone(), "this step needs the workload's results");
+            self.errors.push(error.hint(format!("add `start workload {name}` before this step")));
         }
     }
 }
 
 /// Returns the reason why a workload assertion has a fixed outcome, if it does.
-fn nothing_to_expect(settings: &Settings, asked: Question) -> Option<String> {
-    if asked.operand == Operand::Figure(asked.figure) {
+fn why_trivial(settings: &Settings, check: Question) -> Option<String> {
+    if check.operand == Operand::Figure(check.figure) {
         return Some("the counter is compared with itself".to_owned());
     }
-    if asked.comparison == Comparison::AtLeast && asked.operand == Operand::Number(0) {
+    if check.comparison == Comparison::AtLeast && check.operand == Operand::Number(0) {
         return Some("a counter is always at least 0".to_owned());
     }
     let is_counted = |figure| match figure {
@@ -144,10 +144,10 @@ fn nothing_to_expect(settings: &Settings, asked: Question) -> Option<String> {
         Figure::TooFewReplicas if settings.quorum.is_none() => Err("`wait`"),
         _ => Ok(()),
     };
-    let other = match asked.operand {
+    let other = match check.operand {
         Operand::Figure(other) => is_counted(other),
         Operand::Number(_) => Ok(()),
     };
-    let key = is_counted(asked.figure).and(other).err()?;
+    let key = is_counted(check.figure).and(other).err()?;
     Some(format!("this counter is always 0 without {key} in `[[workload]]`"))
 }

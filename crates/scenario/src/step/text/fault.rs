@@ -1,34 +1,34 @@
 //! Writes fault steps. Each step applies one kind of fault to a set of nodes or paths.
 
 use crate::roster::Roster;
-use crate::step::sabotage::{MESSAGES, REPLICATION};
-use crate::step::text::{Unsayable, groups, name, names, word_for};
+use crate::step::faults::{MESSAGES, REPLICATION};
+use crate::step::text::{UnwritableStep, groups, name, names, word_for};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_engine::world::points::{Armed, DeathKind, Point};
-use sim_engine::world::traps::{MessageMatch, Trap};
+use sim_engine::world::interception::{MessageMatch, Interception};
 use sim_store::time::Span;
 
 /// Formats a list of faults as one step. The parameters come from the first fault, and the
 /// round-trip check catches any that differ.
-pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayable> {
+pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, UnwritableStep> {
     let Some(first) = faults.first() else {
         let (line, why) = (String::new(), "it has no faults".to_owned());
-        return Err(Unsayable::Misread { line, why });
+        return Err(UnwritableStep::Misread { line, why });
     };
     let nodes = || {
         let nodes: Vec<NodeNo> = faults.iter().flat_map(Fault::nodes).collect();
         names(&nodes, roster)
     };
-    let ways = || {
-        let ways: Result<Vec<_>, Unsayable> = faults.iter().map(way).collect();
+    let path_list = || {
+        let ways: Result<Vec<_>, UnwritableStep> = faults.iter().map(fault_path).collect();
         ways.map(|ways| paths(&ways, roster))
     };
     let all = |ends: &[(Site, Site)]| {
-        let is_said = |site: Site| !matches!(site, Site::Beside(_));
-        match ends.iter().all(|&(from, to)| is_said(from) && is_said(to)) {
+        let is_writable = |site: Site| !matches!(site, Site::Beside(_));
+        match ends.iter().all(|&(from, to)| is_writable(from) && is_writable(to)) {
             true => Ok(paths(ends, roster)),
-            false => Err(Unsayable::NoStep(first.clone())),
+            false => Err(UnwritableStep::NoStep(first.clone())),
         }
     };
     Ok(match first {
@@ -41,7 +41,7 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayab
         | Fault::Pause(_)
         | Fault::Resume(_)
         | Fault::PowerOff(_)
-        | Fault::Clock(..) => return Err(Unsayable::NoStep(first.clone())),
+        | Fault::Clock(..) => return Err(UnwritableStep::NoStep(first.clone())),
         Fault::Arm(node, armed) => point(&name(*node, roster), *armed),
         Fault::Disarm(_) => format!("disarm {}", nodes()),
         Fault::ClockJump(_, by) => {
@@ -53,15 +53,15 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayab
         Fault::Cut(ends) => format!("cut {}", all(ends)?),
         Fault::Mend(ends) => format!("heal {}", all(ends)?),
         Fault::Heal => "heal".to_owned(),
-        Fault::Delay(_, _, delay) => format!("delay {} {delay}", ways()?),
-        Fault::Loss(_, _, per_mille) => format!("drop {} {}", share(*per_mille), ways()?),
-        Fault::Trap((_, _, kind), Trap::Lose(count)) => {
-            format!("drop {count} {} {}", messages(*kind), ways()?)
+        Fault::Delay(_, _, delay) => format!("delay {} {delay}", path_list()?),
+        Fault::Loss(_, _, per_mille) => format!("drop {} {}", share(*per_mille), path_list()?),
+        Fault::Trap((_, _, kind), Interception::Lose(count)) => {
+            format!("drop {count} {} {}", messages(*kind), path_list()?)
         }
-        Fault::Trap((_, _, kind), Trap::Hold) => {
-            format!("hold {} {}", messages(*kind), ways()?)
+        Fault::Trap((_, _, kind), Interception::Hold) => {
+            format!("hold {} {}", messages(*kind), path_list()?)
         }
-        Fault::Release(..) => format!("release {}", ways()?),
+        Fault::Release(..) => format!("release {}", path_list()?),
         Fault::SlowDisk(_, takes) => format!("slow disk {} {takes}", nodes()),
         Fault::LoseConfig(_) => format!("lose nodes.conf {}", nodes()),
         Fault::TearConfig(_) => format!("tear nodes.conf {}", nodes()),
@@ -81,20 +81,20 @@ fn messages(messages: MessageMatch) -> &'static str {
 }
 
 /// Returns the path that a fault applies to. These steps have no syntax for client paths.
-fn way(fault: &Fault) -> Result<(Site, Site), Unsayable> {
-    let way = match *fault {
+fn fault_path(fault: &Fault) -> Result<(Site, Site), UnwritableStep> {
+    let path = match *fault {
         Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => from.node().zip(to.node()),
         Fault::Trap((from, to, _), _) | Fault::Release(from, to) => Some((from, to)),
         _ => None,
     };
-    way.map(|(from, to)| (from.into(), to.into())).ok_or_else(|| Unsayable::NoStep(fault.clone()))
+    path.map(|(from, to)| (from.into(), to.into())).ok_or_else(|| UnwritableStep::NoStep(fault.clone()))
 }
 
 /// Formats paths compactly, as in `7000 7001 -> 7002 and 7002 -> 7000 7001`.
 fn paths(ways: &[(Site, Site)], roster: &Roster) -> String {
     let mut products: Vec<(Vec<Site>, Vec<Site>)> = Vec::new();
     for run in ways.chunk_by(|one, next| one.0 == next.0) {
-        let to: Vec<Site> = run.iter().map(|way| way.1).collect();
+        let to: Vec<Site> = run.iter().map(|path| path.1).collect();
         match products.last_mut() {
             Some((from, same)) if *same == to => from.push(run[0].0),
             _ => products.push((vec![run[0].0], to)),

@@ -1,11 +1,11 @@
 //! The step writer, which converts a [`Step`] back to a line of a script.
 //!
 //! The submodules format steps without validating them. Each line is then parsed again, and
-//! [`Unsayable`] is returned unless the result equals the original step. A line that the writer
+//! [`UnwritableStep`] is returned unless the result equals the original step. A line that the writer
 //! returns therefore always round-trips.
 
 mod fault;
-mod question;
+mod assertion;
 mod renaming;
 mod schedule;
 mod short;
@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use thiserror::Error;
 
 pub use renaming::Renaming;
-pub use schedule::beside_the_script;
+pub use schedule::schedule_lines;
 
 use crate::diagnostic::Diagnostic;
 use crate::roster::Roster;
@@ -32,7 +32,7 @@ use sim_store::time::{Span, Time, Wall};
 
 /// The error for a step or fault that cannot be written in a scenario file.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum Unsayable {
+pub enum UnwritableStep {
     /// No step has the syntax for this fault, such as a delay on a client's path.
     #[error("no step can express this fault: {0:?}")]
     NoStep(Fault),
@@ -47,12 +47,12 @@ pub enum Unsayable {
     },
 }
 
-impl Unsayable {
+impl UnwritableStep {
     /// Returns the rejected line, or the error message if there is none.
     #[must_use]
     pub fn into_line(self) -> String {
         match self {
-            Unsayable::Misread { line, .. } => line,
+            UnwritableStep::Misread { line, .. } => line,
             other => other.to_string(),
         }
     }
@@ -63,7 +63,7 @@ impl TimedStep {
     ///
     /// # Errors
     /// Fails if the step cannot be written.
-    pub fn line(&self, roster: &Roster) -> Result<String, Unsayable> {
+    pub fn line(&self, roster: &Roster) -> Result<String, UnwritableStep> {
         let line = lines(None, self.after, self.lasts, &self.step, roster)?.swap_remove(0);
         // Undo the writer's escaping of braces, so that placeholders stay active.
         let is_command = matches!(self.step, Step::Command(_));
@@ -92,7 +92,7 @@ impl Step {
     ///
     /// # Errors
     /// Fails if the step cannot be written.
-    pub fn lines(&self, roster: &Roster) -> Result<Vec<String>, Unsayable> {
+    pub fn lines(&self, roster: &Roster) -> Result<Vec<String>, UnwritableStep> {
         lines(None, None, None, self, roster)
     }
 }
@@ -102,7 +102,7 @@ impl Entry {
     ///
     /// # Errors
     /// Fails if the entry cannot be written.
-    pub fn lines(&self, roster: &Roster) -> Result<Vec<String>, Unsayable> {
+    pub fn lines(&self, roster: &Roster) -> Result<Vec<String>, UnwritableStep> {
         match self {
             Entry::Step { at, after, lasts, begin: _, step } => {
                 lines(*at, *after, *lasts, step, roster)
@@ -115,7 +115,7 @@ impl Entry {
     ///
     /// # Errors
     /// Fails if the entry cannot be written.
-    pub fn short_line(&self, roster: &Roster) -> Result<String, Unsayable> {
+    pub fn short_line(&self, roster: &Roster) -> Result<String, UnwritableStep> {
         let line = self.lines(roster)?.join(" ");
         let groups = match self {
             Entry::Step { step: Step::Pattern(Pattern::Flap { groups, .. }), .. } => groups,
@@ -147,23 +147,23 @@ fn lines(
     lasts: Option<Span>,
     step: &Step,
     roster: &Roster,
-) -> Result<Vec<String>, Unsayable> {
+) -> Result<Vec<String>, UnwritableStep> {
     let lasting = lasts.map_or_else(String::new, |lasts| format!(" for {lasts}"));
     let line = format!("{}{}{lasting}", times(at, after), words(step, roster)?);
-    let is_meant = |read: &Entry| match read {
+    let round_trips = |read: &Entry| match read {
         Entry::Step { at: at_too, after: after_too, lasts: lasts_too, begin: _, step: read } => {
             (*at_too, *after_too, *lasts_too) == (at, after, lasts)
-                && *read == untyped(step).with_rest(roster)
+                && *read == without_input(step).with_rest(roster)
         }
         Entry::Typed(_) => false,
     };
     let why = match read(&line, roster) {
-        Ok(read) if is_meant(&read) => None,
+        Ok(read) if round_trips(&read) => None,
         Ok(_) => Some("it parses as a different step".to_owned()),
-        Err(mistake) => Some(format!("{}: {}", mistake.message, mistake.label)),
+        Err(error) => Some(format!("{}: {}", error.message, error.label)),
     };
     if let Some(why) = why {
-        return Err(Unsayable::Misread { line, why });
+        return Err(UnwritableStep::Misread { line, why });
     }
     let typed = match step {
         Step::Command(Command::RedisCli(cli)) => cli.typed.as_slice(),
@@ -174,7 +174,7 @@ fn lines(
 }
 
 /// Returns the step without its redis-cli input, which is written as separate lines.
-fn untyped(step: &Step) -> Step {
+fn without_input(step: &Step) -> Step {
     match step {
         Step::Command(Command::RedisCli(cli)) => {
             Step::Command(Command::RedisCli(RedisCli { typed: Vec::new(), ..cli.clone() }))
@@ -189,41 +189,41 @@ pub(crate) fn typed(text: &str) -> String {
 }
 
 /// Formats a line of redis-cli input and checks that it round-trips. Placeholders are not escaped.
-fn typed_line(text: &str) -> Result<String, Unsayable> {
+fn typed_line(text: &str) -> Result<String, UnwritableStep> {
     let line = typed(text);
     let source = Source::new("", line.as_str());
-    let read = step::as_typed(Line::new(line.clone(), 0..line.len(), &source));
+    let read = step::normalise_line(Line::new(line.clone(), 0..line.len(), &source));
     let why = match read {
         _ if line.contains(['\n', '\r']) => "it contains a line break".to_owned(),
         Ok(read) if read.text == line => return Ok(line),
         Ok(_) => "it parses as different input".to_owned(),
-        Err(mistake) => mistake.message,
+        Err(error) => error.message,
     };
-    Err(Unsayable::Misread { line, why })
+    Err(UnwritableStep::Misread { line, why })
 }
 
 /// Parses a line as the loader would, but rejects placeholders, since they are only resolved at run
 /// time.
 fn read(text: &str, roster: &Roster) -> Result<Entry, Diagnostic> {
-    let place = 0..text.len();
+    let span = 0..text.len();
     let source = Source::new("", text);
-    let line = step::as_typed(Line::new(text.to_owned(), place.clone(), &source))?;
-    let is_remark = step::is_remark(&line);
+    let line = step::normalise_line(Line::new(text.to_owned(), span.clone(), &source))?;
+    let is_remark = step::is_comment(&line);
     let mut name = None;
     let expanded = template::expand(&line.text, |inner| {
-        let is_one = template::meaning(inner, roster, |_| None).is_some();
+        let is_one = template::resolve(inner, roster, |_| None).is_some();
         name = name.take().or_else(|| (is_one || is_remark).then(|| inner.to_owned()));
         None
     });
     if let Some(name) = name {
         let message = format!("`{{{name}}}` would be treated as a placeholder");
-        return Err(Diagnostic::new(message, place, "cannot be escaped here"));
+        return Err(Diagnostic::new(message, span, "cannot be escaped here"));
     }
-    step::parse(&Line::expanded(expanded, place, &source), Context { roster, start: Wall(0) })
+    step::parse(&Line::expanded(expanded, span, &source), Context { roster, start: Wall(0) })
 }
 
 /// Formats a step without its timing.
-fn words(step: &Step, roster: &Roster) -> Result<String, Unsayable> {
+fn words(step: &Step, roster: &Roster) -> Result<String, UnwritableStep> {
     Ok(match step {
         Step::Command(command) => terminal::command(command, roster),
         Step::Process(action, nodes) => short::process(*action, nodes, roster),
@@ -232,18 +232,18 @@ fn words(step: &Step, roster: &Roster) -> Result<String, Unsayable> {
         Step::Pattern(pattern) => short::pattern(pattern, roster),
         Step::Wait(range) => format!("wait {}", short::range(range.low, range.high)),
         Step::WaitUntil(condition, limit) => {
-            let condition = question::condition(condition, roster);
+            let condition = assertion::condition(condition, roster);
             format!("wait until {condition}{}", short::within(*limit))
         }
         Step::WaitForTool(limit) => format!("wait for redis-cli{}", short::within(*limit)),
-        Step::Expect(condition) => format!("expect {}", question::condition(condition, roster)),
-        Step::Send(inquiry) => format!("send {}", question::inquiry(inquiry, roster)),
-        Step::ExpectReply(inquiry) => format!("expect {}", question::inquiry(inquiry, roster)),
+        Step::Expect(condition) => format!("expect {}", assertion::condition(condition, roster)),
+        Step::Send(inquiry) => format!("send {}", assertion::inquiry(inquiry, roster)),
+        Step::ExpectReply(inquiry) => format!("expect {}", assertion::inquiry(inquiry, roster)),
         Step::WaitReply(inquiry, limit) => {
-            let inquiry = question::inquiry(inquiry, roster);
+            let inquiry = assertion::inquiry(inquiry, roster);
             format!("wait until {inquiry}{}", short::within(*limit))
         }
-        Step::Listen(inquiry) => format!("listen {}", question::inquiry(inquiry, roster)),
+        Step::Listen(inquiry) => format!("listen {}", assertion::inquiry(inquiry, roster)),
         Step::ExpectHeard(text) => format!("expect listeners heard {}", word::quoted(text)),
         Step::WaitHeard(text, limit) => {
             let text = word::quoted(text);
@@ -261,7 +261,7 @@ fn words(step: &Step, roster: &Roster) -> Result<String, Unsayable> {
             format!("upgrade {} to {}", names(nodes, roster), word_for(&Version::ALL, version))
         }
         Step::Log(nodes) => format!("log {}", all_or(nodes, roster)),
-        Step::Note(text) => word::remark(text),
+        Step::Note(text) => word::comment(text),
         Step::Ask => "ask".to_owned(),
     })
 }

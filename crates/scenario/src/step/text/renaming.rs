@@ -5,11 +5,11 @@
 
 use std::net::SocketAddr;
 
-use crate::roster::{HOME, Roster};
+use crate::roster::{DEFAULT_IP, Roster};
 use crate::step::text::terminal::pipes;
 use crate::step::typed::client_options;
-use crate::step::{Manner, RedisCli};
-use crate::template::{self, Meaning, TemplatePiece};
+use crate::step::{CliRunMode, RedisCli};
+use crate::template::{self, PlaceholderValue, TemplatePiece};
 use sim_engine::network::NodeNo;
 
 /// Commands whose next two arguments are a node's host and port.
@@ -45,8 +45,8 @@ impl Renaming<'_> {
     /// Renames the nodes in a redis-cli step. Returns `None` if it refers to a removed node.
     pub fn redis_cli(&self, cli: &RedisCli) -> Option<RedisCli> {
         let manner = match cli.manner {
-            Manner::Beside(node) => Manner::Beside(self.node(node)?),
-            Manner::Direct(Some(node)) => Manner::Direct(Some(self.node(node)?)),
+            CliRunMode::Beside(node) => CliRunMode::Beside(self.node(node)?),
+            CliRunMode::Direct(Some(node)) => CliRunMode::Direct(Some(self.node(node)?)),
             other => other,
         };
         let words = self.command_line(&cli.words)?;
@@ -84,7 +84,7 @@ impl Renaming<'_> {
                 let end = if is_call { texts.len().min(at + 3) } else { texts.len() };
                 for word in renamed.iter_mut().take(end).skip(at + 2) {
                     if let Some((host, port)) = word.rsplit_once(':') {
-                        let (host, port) = self.place(host, port)?;
+                        let (host, port) = self.endpoint(host, port)?;
                         *word = format!("{host}:{port}");
                     }
                 }
@@ -95,7 +95,7 @@ impl Renaming<'_> {
                 let host = texts[..command].iter().position(|&word| word == "-h");
                 let host = host.map(|at| at + 1).filter(|&at| at < texts.len());
                 if let Some(at) = options.port {
-                    let (name, port) = self.place(host.map_or("", |at| texts[at]), texts[at])?;
+                    let (name, port) = self.endpoint(host.map_or("", |at| texts[at]), texts[at])?;
                     renamed[at] = port;
                     if let Some(at) = host {
                         renamed[at] = name;
@@ -115,15 +115,15 @@ impl Renaming<'_> {
                 && name.iter().zip(words.iter()).all(|(name, word)| word.eq_ignore_ascii_case(name))
         };
         if let Some(at) = WITH_ADDRESS.iter().find(is_one).map(|name| name.len()) {
-            let (host, port) = self.place(&words[at], &words[at + 1])?;
+            let (host, port) = self.endpoint(&words[at], &words[at + 1])?;
             (words[at], words[at + 1]) = (host, port);
         }
         Some(())
     }
 
     /// Renames a host and port. The hostname is preserved if the node's IP address does not change.
-    fn place(&self, host: &str, port: &str) -> Option<(String, String)> {
-        let home = HOME.to_string();
+    fn endpoint(&self, host: &str, port: &str) -> Option<(String, String)> {
+        let home = DEFAULT_IP.to_string();
         let known = if matches!(host, "" | "localhost") { &home } else { host };
         let Ok(node) = self.before.find(&format!("{known}:{port}")) else {
             return Some((host.to_owned(), port.to_owned()));
@@ -138,8 +138,8 @@ impl Renaming<'_> {
         let mut renamed = text.to_owned();
         for piece in template::pieces(text).into_iter().rev() {
             let TemplatePiece::Pair(at, inner) = piece else { continue };
-            let meaning = template::meaning(inner, self.before, |_| None);
-            if let Some(Meaning::Id(node) | Meaning::Port(node)) = meaning
+            let meaning = template::resolve(inner, self.before, |_| None);
+            if let Some(PlaceholderValue::Id(node) | PlaceholderValue::Port(node)) = meaning
                 && let Some((name, _)) = inner.rsplit_once('.')
             {
                 let now = self.node(node)?;
@@ -162,10 +162,10 @@ mod tests {
         let of = |ports: std::ops::Range<u16>| {
             let mut roster = Roster::default();
             for port in ports {
-                roster.add(SocketAddr::new(HOME, port)).unwrap();
+                roster.add(SocketAddr::new(DEFAULT_IP, port)).unwrap();
             }
             let named = roster.add("10.0.0.1:6379".parse().unwrap()).unwrap();
-            roster.also_call(named, "cache-7001:6379", true);
+            roster.add_alias(named, "cache-7001:6379", true);
             roster
         };
         let (before, now) = (of(7_000..7_006), of(7_000..7_005));
@@ -176,12 +176,12 @@ mod tests {
         };
         let words = line.split(' ').map(str::to_owned).collect();
         let renaming = Renaming { before: &before, now: &now, moved: &moved };
-        let cli = renaming.redis_cli(&RedisCli::new(words, Manner::Whole))?;
+        let cli = renaming.redis_cli(&RedisCli::new(words, CliRunMode::Whole))?;
         cli.line.strip_prefix("redis-cli ").map(str::to_owned)
     }
 
     #[test]
-    fn a_word_names_a_node_by_its_place() {
+    fn nodes_are_recognised_by_argument_position() {
         for (before, now) in [
             ("-p 7003 cluster replicate {7002.id}", "-p 7002 cluster replicate {7001.id}"),
             ("-p 7003 cluster delslots 7001 7003", "-p 7002 cluster delslots 7001 7003"),
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_can_have_any_name() {
+    fn hostnames_that_contain_ports_are_unchanged() {
         for line in [
             "-h cache-7001 -p 6379 ping",
             "--cluster check cache-7001:6379",
@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_names_a_node_that_is_gone_has_lost_its_meaning() {
+    fn reference_to_a_removed_node_yields_none() {
         for line in [
             "-p 7001 ping",
             "-p 7000 cluster forget {7001.id}",

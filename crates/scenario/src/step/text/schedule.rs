@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::roster::Roster;
-use crate::step::text::{Unsayable, lines};
+use crate::step::text::{UnwritableStep, lines};
 use crate::step::{ProcessAction, Step};
 use sim_engine::network::Site;
 use sim_engine::world::Fault;
@@ -15,15 +15,15 @@ use sim_store::time::Time;
 ///
 /// # Errors
 /// Fails if a fault cannot be written or is due before `begin`.
-pub fn beside_the_script(
+pub fn schedule_lines(
     schedule: &Schedule,
     begin: Time,
     roster: &Roster,
-) -> Result<Vec<String>, Unsayable> {
+) -> Result<Vec<String>, UnwritableStep> {
     let (mut later, mut at_once) = (Vec::new(), Vec::new());
     for (at, fault) in schedule.iter() {
         if *at < begin {
-            return Err(Unsayable::TooEarly(fault.clone()));
+            return Err(UnwritableStep::TooEarly(fault.clone()));
         }
         let after = (*at > begin).then(|| at.since(begin));
         let lines = lines(None, after, None, &step(fault).with_rest(roster), roster)?;
@@ -39,17 +39,17 @@ fn step(fault: &Fault) -> Step {
         return Step::Process(action, vec![node]);
     }
     Step::Disturb(vec![match fault {
-        Fault::Cut(ways) => Fault::Cut(together(ways)),
-        Fault::Mend(ways) => Fault::Mend(together(ways)),
+        Fault::Cut(ways) => Fault::Cut(grouped(ways)),
+        Fault::Mend(ways) => Fault::Mend(grouped(ways)),
         _ => fault.clone(),
     }])
 }
 
 /// Sorts paths so that sources with the same destinations are adjacent, which shortens the line.
 /// The order does not matter, since all paths are cut or healed at once.
-fn together(ways: &[(Site, Site)]) -> Vec<(Site, Site)> {
+fn grouped(paths: &[(Site, Site)]) -> Vec<(Site, Site)> {
     let mut leads_to: BTreeMap<Site, Vec<Site>> = BTreeMap::new();
-    for &(from, to) in ways {
+    for &(from, to) in paths {
         leads_to.entry(from).or_default().push(to);
     }
     let mut begins: BTreeMap<Vec<Site>, Vec<Site>> = BTreeMap::new();

@@ -3,7 +3,7 @@
 use crate::condition::COMPARISONS;
 use crate::roster::Roster;
 use crate::step::text::{all_or, groups, name, names, word, word_for};
-use crate::step::{Nameable, Pattern, ProcessAction, Selector, WorkloadOperand, WorkloadQuestion};
+use crate::step::{LetValue, Pattern, ProcessAction, Selector, WorkloadOperand, WorkloadAssertion};
 use sim_engine::network::NodeNo;
 use sim_store::time::Span;
 
@@ -37,20 +37,20 @@ pub(super) fn pattern(pattern: &Pattern, roster: &Roster) -> String {
     }
 }
 
-pub(super) fn nameable(what: &Nameable, roster: &Roster) -> String {
+pub(super) fn nameable(what: &LetValue, roster: &Roster) -> String {
     match what {
-        Nameable::Id(id) => id.to_string(),
-        Nameable::Number(node, field) => format!("{} of {}", field.0, name(*node, roster)),
-        Nameable::Node(Selector::AnyNode) => "any node".to_owned(),
-        Nameable::Node(Selector::AnyMaster) => "any master".to_owned(),
-        Nameable::Node(Selector::AnyReplica) => "any replica".to_owned(),
-        Nameable::Node(Selector::OwnerOf(slot)) => format!("owner of slot {slot}"),
-        Nameable::Node(Selector::ReplicaOf(node)) => format!("replica of {}", name(*node, roster)),
-        Nameable::Node(Selector::MasterOf(node)) => format!("master of {}", name(*node, roster)),
+        LetValue::Id(id) => id.to_string(),
+        LetValue::Number(node, field) => format!("{} of {}", field.0, name(*node, roster)),
+        LetValue::Node(Selector::AnyNode) => "any node".to_owned(),
+        LetValue::Node(Selector::AnyMaster) => "any master".to_owned(),
+        LetValue::Node(Selector::AnyReplica) => "any replica".to_owned(),
+        LetValue::Node(Selector::OwnerOf(slot)) => format!("owner of slot {slot}"),
+        LetValue::Node(Selector::ReplicaOf(node)) => format!("replica of {}", name(*node, roster)),
+        LetValue::Node(Selector::MasterOf(node)) => format!("master of {}", name(*node, roster)),
     }
 }
 
-pub(super) fn workload(name: &str, question: WorkloadQuestion) -> String {
+pub(super) fn workload(name: &str, question: WorkloadAssertion) -> String {
     let comparison = word_for(&COMPARISONS, &question.comparison);
     let operand = match question.operand {
         WorkloadOperand::Number(number) => number.to_string(),

@@ -3,12 +3,12 @@
 use crate::roster::Roster;
 use crate::shell::Filter;
 use crate::step::text::{name, word};
-use crate::step::{Command, Manner, RedisCli};
+use crate::step::{Command, CliRunMode, RedisCli};
 
 impl RedisCli {
     /// Creates a redis-cli invocation with these arguments, without input or pipes.
     #[must_use]
-    pub fn new(words: Vec<String>, manner: Manner) -> RedisCli {
+    pub fn new(words: Vec<String>, manner: CliRunMode) -> RedisCli {
         let quoted = words.iter().map(|word| word::quote(word));
         let line: Vec<String> = std::iter::once("redis-cli".to_owned()).chain(quoted).collect();
         let line = line.join(" ");
@@ -47,14 +47,14 @@ fn redis_cli(cli: &RedisCli, roster: &Roster) -> String {
             && inner.split("..").all(is_number)
             && !cli.words.iter().any(|word| word.contains(&pair))
     };
-    let text = if let Manner::Direct(_) = cli.manner { cli.command_text() } else { &cli.line };
+    let text = if let CliRunMode::Direct(_) = cli.manner { cli.command_text() } else { &cli.line };
     let line = word::with_braces(text, |_, inner| is_range(inner));
     match cli.manner {
-        Manner::Whole | Manner::Direct(None) => line,
-        Manner::Direct(Some(node)) => format!("on {} {line}", name(node, roster)),
-        Manner::Aborted(requests) => format!("abort after {requests}: {line}"),
-        Manner::Background => format!("in background: {line}"),
-        Manner::Beside(node) => format!("beside {}: {line}", name(node, roster)),
+        CliRunMode::Whole | CliRunMode::Direct(None) => line,
+        CliRunMode::Direct(Some(node)) => format!("on {} {line}", name(node, roster)),
+        CliRunMode::Aborted(requests) => format!("abort after {requests}: {line}"),
+        CliRunMode::Background => format!("in background: {line}"),
+        CliRunMode::Beside(node) => format!("beside {}: {line}", name(node, roster)),
     }
 }
 

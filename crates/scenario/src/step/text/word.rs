@@ -51,7 +51,7 @@ pub(super) fn for_a_shell(text: &str) -> String {
 }
 
 /// Formats a comment step. All braces are doubled, since any single pair would be a placeholder.
-pub(super) fn remark(text: &str) -> String {
+pub(super) fn comment(text: &str) -> String {
     format!("# {}", doubled(text, |_, _| true)).trim_end().to_owned()
 }
 
@@ -63,9 +63,9 @@ pub(super) fn with_braces(text: &str, stays: impl Fn(usize, &str) -> bool) -> St
     doubled(text, |at, inner| can_be_name(inner) && !stays(at, inner))
 }
 
-/// Doubles the pairs of braces that `has_to_be` selects. Pairs that are already nested always get
+/// Doubles the pairs of braces that `needs_escape` selects. Pairs that are already nested always get
 /// one more level, since the parser removes one.
-fn doubled(text: &str, has_to_be: impl Fn(usize, &str) -> bool) -> String {
+fn doubled(text: &str, needs_escape: impl Fn(usize, &str) -> bool) -> String {
     let mut written = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(begin) = rest.find('{') {
@@ -76,7 +76,7 @@ fn doubled(text: &str, has_to_be: impl Fn(usize, &str) -> bool) -> String {
         let at = text.len() - rest.len() + inside - 1;
         let more = match opening.min(closing) {
             0 => false,
-            1 => has_to_be(at, &rest[inside..end]),
+            1 => needs_escape(at, &rest[inside..end]),
             _ => true,
         };
         let more = usize::from(more);
@@ -96,16 +96,16 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn only_what_could_be_a_name_gets_more_braces() {
+    fn only_possible_placeholders_are_escaped() {
         assert_eq!(word("{tag}key"), "{{tag}}key");
         assert_eq!(word("{{n}}"), "{{{n}}}");
         assert_eq!(word("{\"a\":{}}"), r#""{\"a\":{}}""#);
         assert_eq!(counted("{n}:{n}", &[0]), "{n}:{{n}}");
-        assert_eq!(remark("{ }"), "# {{ }}");
+        assert_eq!(comment("{ }"), "# {{ }}");
     }
 
     #[test]
-    fn words_are_in_quotes_where_they_have_to_be() {
+    fn words_are_quoted_when_necessary() {
         let words = ["key:1", "", "a b", "within", "a\"\\\n", "=", "wörd"].map(word);
         let written =
             ["key:1", "\"\"", "\"a b\"", "\"within\"", r#""a\"\\\n""#, "\"=\"", "\"wörd\""];
@@ -116,7 +116,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn braces_that_are_written_mean_the_same_braces(text in "[{}a ]{0,12}") {
+        fn escaped_braces_round_trip(text in "[{}a ]{0,12}") {
             let written = with_braces(&text, |_, _| false);
             prop_assert_eq!(template::expand(&written, |_| None).text, text);
         }

@@ -1,9 +1,9 @@
 //! Geospatial commands. A location is a sorted set member whose score is its geohash.
 
-mod question;
+mod query;
 mod search;
 
-pub use question::GeoForm;
+pub use query::GeoForm;
 pub use search::search;
 
 use crate::commands::sorted_set::{read, zadd};
@@ -23,7 +23,7 @@ const UNITS_IGNORE_CASE: Since = Since::redis(7, 0);
 fn point(longitude: &[u8], latitude: &[u8]) -> Result<GeoPoint, CommandError> {
     let number = |text| float::parse(text).ok_or(CommandError::NOT_A_FLOAT);
     let point = GeoPoint { longitude: number(longitude)?, latitude: number(latitude)? };
-    if !point.is_on_the_map() {
+    if !point.is_valid() {
         return Err(CommandError::err(format_args!(
             "invalid longitude,latitude pair {:.6},{:.6}",
             point.longitude, point.latitude
@@ -48,7 +48,7 @@ fn unit(word: &[u8], release: Release) -> Result<f64, CommandError> {
     }
 }
 
-fn place_of(set: Option<&SortedSet>, member: &[u8]) -> Option<GeoPoint> {
+fn position_of(set: Option<&SortedSet>, member: &[u8]) -> Option<GeoPoint> {
     set?.score(member).map(GeoPoint::of_score)
 }
 
@@ -74,11 +74,11 @@ pub fn geoadd(db: &mut Db<'_>) -> CommandResult {
         return Err(CommandError::SYNTAX);
     }
     // Like Redis, execute and replicate this as a ZADD.
-    let mut words = args([b"ZADD", db.word(1)]);
+    let mut words = args([b"ZADD", db.arg(1)]);
     words.extend_from_slice(options);
-    for place in places.chunks_exact(3) {
-        let score = point(&place[0], &place[1])?.score();
-        words.extend([score.to_string().into_bytes(), place[2].clone()]);
+    for triple in places.chunks_exact(3) {
+        let score = point(&triple[0], &triple[1])?.score();
+        words.extend([score.to_string().into_bytes(), triple[2].clone()]);
     }
     db.execute_as(words, zadd)
 }
@@ -90,9 +90,9 @@ pub fn geodist(db: &mut Db<'_>) -> CommandResult {
         [_, _, _, _, word] => unit(word, db.release)?,
         _ => return Err(CommandError::SYNTAX),
     };
-    let (key, from, to) = (db.key(1), db.word(2), db.word(3));
+    let (key, from, to) = (db.key(1), db.arg(2), db.arg(3));
     let set = read(db, key)?;
-    Ok(match (place_of(set, from), place_of(set, to)) {
+    Ok(match (position_of(set, from), position_of(set, to)) {
         (Some(from), Some(to)) => Reply::bulk(format!("{:.4}", from.distance(to) / metres)),
         _ => Reply::Nil,
     })
@@ -103,7 +103,7 @@ pub fn geohash(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let set = read(db, key)?;
     let name =
-        |member: &Vec<u8>| place_of(set, member).map_or(Reply::Nil, |it| Reply::bulk(it.name()));
+        |member: &Vec<u8>| position_of(set, member).map_or(Reply::Nil, |it| Reply::bulk(it.to_geohash_string()));
     Ok(Reply::Array(members.iter().map(name).collect()))
 }
 
@@ -112,7 +112,7 @@ pub fn geopos(db: &mut Db<'_>) -> CommandResult {
     let (key, members, release) = (db.key(1), &db.args[2..], db.release);
     let set = read(db, key)?;
     let shown = |member: &Vec<u8>| {
-        place_of(set, member).map_or(Reply::NilArray, |point| coordinates(point, release))
+        position_of(set, member).map_or(Reply::NilArray, |point| coordinates(point, release))
     };
     Ok(Reply::Array(members.iter().map(shown).collect()))
 }

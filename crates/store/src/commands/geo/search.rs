@@ -5,51 +5,51 @@ use std::sync::Arc;
 use crate::commands::Db;
 use crate::commands::error::CommandResult;
 use crate::commands::geo::coordinates;
-use crate::commands::geo::question::{GeoForm, GeoQuestion};
+use crate::commands::geo::query::{GeoForm, GeoQuery};
 use crate::commands::sorted_set::{read, store};
 use crate::keys::geohash::{GeoPoint, GeoShape};
 use crate::keys::keyspace::Key;
-use crate::keys::sorted_set::{IntervalEnd, ScoredMember, SortedSet};
+use crate::keys::sorted_set::{RangeBound, ScoredMember, SortedSet};
 use crate::resp3::Reply;
 use crate::rules::version::Release;
 
 /// A member within the search area.
-struct FoundPlace {
+struct GeoMatch {
     distance: f64,
     score: f64,
     member: Arc<[u8]>,
 }
 
 /// Returns up to `limit` members within the area, in geohash cell order.
-fn find(set: &SortedSet, from: GeoPoint, shape: GeoShape, limit: usize) -> Vec<FoundPlace> {
+fn find(set: &SortedSet, from: GeoPoint, shape: GeoShape, limit: usize) -> Vec<GeoMatch> {
     let areas = from.scores_around(shape).into_iter();
     let members = areas.flat_map(|scores| {
-        let ends = [IntervalEnd::With(scores.start), IntervalEnd::Without(scores.end)];
+        let ends = [RangeBound::With(scores.start), RangeBound::Without(scores.end)];
         set.range(set.with_scores(ends))
     });
     let near = members.filter_map(|it| {
         let distance = from.distance_within(shape, GeoPoint::of_score(it.score))?;
-        Some(FoundPlace { distance, score: it.score, member: Arc::clone(&it.member) })
+        Some(GeoMatch { distance, score: it.score, member: Arc::clone(&it.member) })
     });
     near.take(limit).collect()
 }
 
 /// Returns the number of matches after which the search can stop. Only ANY allows stopping early.
-fn limit(question: &GeoQuestion<'_>) -> usize {
-    question.count.filter(|_| question.any).unwrap_or(usize::MAX)
+fn limit(query: &GeoQuery<'_>) -> usize {
+    query.count.filter(|_| query.any).unwrap_or(usize::MAX)
 }
 
-fn shown(place: FoundPlace, question: &GeoQuestion<'_>, metres: f64, release: Release) -> Reply {
-    let member = Reply::bulk(&place.member);
+fn format_match(hit: GeoMatch, query: &GeoQuery<'_>, metres: f64, release: Release) -> Reply {
+    let member = Reply::bulk(&hit.member);
     let mut all = vec![member];
-    if question.with_distance {
-        all.push(Reply::bulk(format!("{:.4}", place.distance / metres)));
+    if query.with_distance {
+        all.push(Reply::bulk(format!("{:.4}", hit.distance / metres)));
     }
-    if question.with_hash {
-        all.push(Reply::Int(place.score as i64));
+    if query.with_hash {
+        all.push(Reply::Int(hit.score as i64));
     }
-    if question.with_coordinates {
-        all.push(coordinates(GeoPoint::of_score(place.score), release));
+    if query.with_coordinates {
+        all.push(coordinates(GeoPoint::of_score(hit.score), release));
     }
     match all.len() {
         1 => all.remove(0),
@@ -60,30 +60,30 @@ fn shown(place: FoundPlace, question: &GeoQuestion<'_>, metres: f64, release: Re
 /// Implements GEORADIUS, GEORADIUSBYMEMBER, their `_RO` variants, GEOSEARCH and GEOSEARCHSTORE.
 pub fn search(db: &mut Db<'_>, form: GeoForm) -> CommandResult {
     let source = if form == GeoForm::SearchStore { 2 } else { 1 };
-    let question = GeoQuestion::parse(db, form, source)?;
+    let query = GeoQuery::parse(db, form, source)?;
     let (key, release) = (db.key(source), db.release);
     let set = read(db, key)?;
     let (mut found, mut metres) = (Vec::new(), 1.0);
-    if let (Some(set), Some(from), Some((shape, unit))) = (set, question.from, question.shape) {
-        found = find(set, from, shape, limit(&question));
+    if let (Some(set), Some(from), Some((shape, unit))) = (set, query.from, query.shape) {
+        found = find(set, from, shape, limit(&query));
         metres = unit;
     }
     // COUNT without ANY implies ASC, so that the nearest members are returned.
     let order =
-        question.nearest_first.or((question.count.is_some() && !question.any).then_some(true));
+        query.nearest_first.or((query.count.is_some() && !query.any).then_some(true));
     if let Some(nearest_first) = order {
         found.sort_by(|one, other| {
             let order = one.distance.total_cmp(&other.distance);
             if nearest_first { order } else { order.reverse() }
         });
     }
-    found.truncate(question.count.unwrap_or(usize::MAX));
-    let Some(target) = question.target else {
-        let shown = found.into_iter().map(|place| shown(place, &question, metres, release));
+    found.truncate(query.count.unwrap_or(usize::MAX));
+    let Some(target) = query.target else {
+        let shown = found.into_iter().map(|hit| format_match(hit, &query, metres, release));
         return Ok(Reply::Array(shown.collect()));
     };
     let members = found.into_iter().map(|place| ScoredMember {
-        score: if question.stores_distances { place.distance / metres } else { place.score },
+        score: if query.stores_distances { place.distance / metres } else { place.score },
         member: place.member,
     });
     let set = members.collect();

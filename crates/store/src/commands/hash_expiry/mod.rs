@@ -1,6 +1,6 @@
 //! TTLs of hash fields, as in Redis 7.4 and Valkey 9.0.
 
-mod words;
+mod parse;
 
 use crate::commands::{CommandError, CommandResult, Db, TimeUnit, hash};
 use crate::keys::value::Hash;
@@ -8,14 +8,14 @@ use crate::resp::Args;
 use crate::resp3::Reply;
 use crate::rules::{ByRelease, Since};
 use crate::time::Millis;
-use words::{Existence, Lifetime};
+use parse::{Existence, FieldTtl};
 
 /// Milliseconds added before truncating to seconds: Redis rounds up, Valkey to the nearest.
 const ROUNDING: ByRelease<i64> = ByRelease(999, &[(Since::VALKEY, 500)]);
 
 /// Implements `HEXPIRE|HPEXPIRE|HEXPIREAT|HPEXPIREAT key time [NX|XX|GT|LT] FIELDS count field …`.
 pub fn expire(db: &mut Db<'_>, time: TimeUnit) -> CommandResult {
-    let (deadline, condition, fields) = words::expire(db, time)?;
+    let (deadline, condition, fields) = parse::expire(db, time)?;
     let key = db.key(1);
     let Some(hash) = hash::write(db, key)? else { return Ok(of_each(fields, |_| -2)) };
     let known: Vec<Option<Option<Millis>>> = fields
@@ -31,7 +31,7 @@ pub fn expire(db: &mut Db<'_>, time: TimeUnit) -> CommandResult {
         .filter(|(_, before)| is_allowed(before))
         .map(|(field, _)| field.clone())
         .collect();
-    let is_over = set_lifetime(db, &changed, Lifetime::Until(deadline));
+    let is_over = set_lifetime(db, &changed, FieldTtl::Until(deadline));
     let answer = |before: &Option<Option<Millis>>| match before {
         None => -2,
         Some(_) if !is_allowed(before) => 0,
@@ -43,11 +43,11 @@ pub fn expire(db: &mut Db<'_>, time: TimeUnit) -> CommandResult {
 
 /// Sets or clears the TTL of existing fields and propagates the change. If the deadline has already
 /// passed, deletes the fields and returns true.
-fn set_lifetime(db: &mut Db<'_>, fields: &[Vec<u8>], lifetime: Lifetime) -> bool {
+fn set_lifetime(db: &mut Db<'_>, fields: &[Vec<u8>], lifetime: FieldTtl) -> bool {
     // A replica never expires fields on its own; it waits for the master's HDEL.
     let is_over = |at: Millis| at <= db.now && !db.server.is_from_master();
-    let is_over = matches!(lifetime, Lifetime::Until(at) if is_over(at));
-    if fields.is_empty() || lifetime == Lifetime::AsBefore {
+    let is_over = matches!(lifetime, FieldTtl::Until(at) if is_over(at));
+    if fields.is_empty() || lifetime == FieldTtl::Keep {
         return is_over;
     }
     if is_over {
@@ -56,8 +56,8 @@ fn set_lifetime(db: &mut Db<'_>, fields: &[Vec<u8>], lifetime: Lifetime) -> bool
     }
     let key = db.key(1);
     let deadline = match lifetime {
-        Lifetime::Until(at) => Some(at),
-        Lifetime::Endless | Lifetime::AsBefore => None,
+        FieldTtl::Until(at) => Some(at),
+        FieldTtl::Persist | FieldTtl::Keep => None,
     };
     if let Ok(Some(hash)) = hash::write(db, key) {
         fields.iter().for_each(|field| hash.set_deadline(field, deadline));
@@ -78,14 +78,14 @@ fn set_lifetime(db: &mut Db<'_>, fields: &[Vec<u8>], lifetime: Lifetime) -> bool
 fn delete(db: &mut Db<'_>, fields: &[Vec<u8>]) {
     let key = db.key(1);
     let Ok(Some(hash)) = hash::write(db, key) else { return };
-    let gone: Args = fields.iter().filter(|field| hash.remove(field)).cloned().collect();
+    let removed: Args = fields.iter().filter(|field| hash.remove(field)).cloned().collect();
     if hash.fields.is_empty() {
         db.keys_mut().remove(key);
     }
-    if !gone.is_empty() {
+    if !removed.is_empty() {
         db.touched(&key);
         let words = [b"HDEL".to_vec(), key.to_vec()];
-        db.propagate_instead(words.iter().chain(&gone));
+        db.propagate_instead(words.iter().chain(&removed));
     }
 }
 
@@ -98,7 +98,7 @@ pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let origin = unit.origin(db.now);
     let rounding = if unit.millis == 1 { 0 } else { ROUNDING.get(db.release) };
     let time = |at: Millis| ((at - origin).0 + rounding) / unit.millis;
-    let fields = words::fields(db, CommandError::SYNTAX)?;
+    let fields = parse::fields(db, CommandError::SYNTAX)?;
     let key = db.key(1);
     let hash = hash::read(db, key)?;
     Ok(of_each(fields, |field| match hash.filter(|hash| hash.fields.contains_key(field)) {
@@ -109,7 +109,7 @@ pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
 
 /// Implements `HPERSIST key FIELDS count field …`.
 pub fn hpersist(db: &mut Db<'_>) -> CommandResult {
-    let fields = words::fields(db, words::BAD_COUNT)?;
+    let fields = parse::fields(db, parse::BAD_COUNT)?;
     let key = db.key(1);
     let Some(hash) = hash::write(db, key)? else { return Ok(of_each(fields, |_| -2)) };
     let answer = |hash: &Hash, field: &[u8]| match hash.fields.contains_key(field) {
@@ -117,15 +117,15 @@ pub fn hpersist(db: &mut Db<'_>) -> CommandResult {
         true => hash.deadline(field).map_or(-1, |_| 1),
     };
     let reply = of_each(fields, |field| answer(hash, field));
-    let mortal: Args =
+    let with_ttl: Args =
         fields.iter().filter(|field| hash.deadline(field).is_some()).cloned().collect();
-    set_lifetime(db, &mortal, Lifetime::Endless);
+    set_lifetime(db, &with_ttl, FieldTtl::Persist);
     Ok(reply)
 }
 
 /// Implements `HGETDEL key FIELDS count field …`.
 pub fn hgetdel(db: &mut Db<'_>) -> CommandResult {
-    let fields = words::fields(db, words::BAD_COUNT)?;
+    let fields = parse::fields(db, parse::BAD_COUNT)?;
     let values = hash::values(db, fields)?;
     delete(db, fields);
     Ok(values)
@@ -133,15 +133,15 @@ pub fn hgetdel(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `HGETEX key [EX … | PX … | EXAT … | PXAT … | PERSIST] FIELDS count field …`.
 pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
-    let (lifetime, fields) = words::get(db)?;
+    let (lifetime, fields) = parse::get(db)?;
     let values = hash::values(db, fields)?;
     let key = db.key(1);
-    let is_there = |hash: &Hash, field: &Vec<u8>| {
-        let is_changed = lifetime != Lifetime::Endless || hash.deadline(field).is_some();
+    let is_affected = |hash: &Hash, field: &Vec<u8>| {
+        let is_changed = lifetime != FieldTtl::Persist || hash.deadline(field).is_some();
         hash.fields.contains_key(field) && is_changed
     };
     let present: Args = match hash::write(db, key)? {
-        Some(hash) => fields.iter().filter(|field| is_there(hash, field)).cloned().collect(),
+        Some(hash) => fields.iter().filter(|field| is_affected(hash, field)).cloned().collect(),
         None => Vec::new(),
     };
     set_lifetime(db, &present, lifetime);
@@ -150,7 +150,7 @@ pub fn hgetex(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements HSETEX.
 pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
-    let (existence, lifetime, pairs) = words::set(db)?;
+    let (existence, lifetime, pairs) = parse::set(db)?;
     let key = db.key(1);
     let hash = hash::write(db, key)?;
     let has = |field: &Vec<u8>| hash.as_ref().is_some_and(|hash| hash.fields.contains_key(field));
@@ -171,11 +171,11 @@ pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
     hash::put(db, key, pairs)?;
     let words = [b"HSET".to_vec(), key.to_vec()];
     db.propagate_instead(words.iter().chain(pairs));
-    if lifetime == Lifetime::AsBefore {
+    if lifetime == FieldTtl::Keep {
         for (field, deadline) in before.into_iter().filter(|(_, deadline)| deadline.is_some()) {
-            set_lifetime(db, &[field], deadline.map_or(Lifetime::Endless, Lifetime::Until));
+            set_lifetime(db, &[field], deadline.map_or(FieldTtl::Persist, FieldTtl::Until));
         }
-    } else if let Lifetime::Until(_) = lifetime {
+    } else if let FieldTtl::Until(_) = lifetime {
         let fields: Args = before.into_iter().map(|(field, _)| field).collect();
         set_lifetime(db, &fields, lifetime);
     }

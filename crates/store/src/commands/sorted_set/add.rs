@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::commands::sorted_set::{printed, write, write_or_create};
+use crate::commands::sorted_set::{format_score, write, write_or_create};
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::resp3::Reply;
 use crate::text::float;
@@ -28,7 +28,7 @@ impl ZaddOptions {
         let (mut greater, mut less) = (false, false);
         let mut at = 2;
         while at < db.args.len() {
-            match db.word(at).to_ascii_lowercase().as_slice() {
+            match db.arg(at).to_ascii_lowercase().as_slice() {
                 b"nx" => options.absent = true,
                 b"xx" => options.present = true,
                 b"gt" => greater = true,
@@ -103,7 +103,7 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
     db.set_changed(key, added + updated);
     if options.increments {
         let release = db.release;
-        return Ok(last.map_or(Reply::Nil, |score| Reply::Double(printed(score, release))));
+        return Ok(last.map_or(Reply::Nil, |score| Reply::Double(format_score(score, release))));
     }
     Ok(Reply::Int((added + if options.counts_changed { updated } else { 0 }) as i64))
 }

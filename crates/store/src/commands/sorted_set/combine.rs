@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::commands::error::{CommandResult, integer};
-use crate::commands::set::Combination;
+use crate::commands::set::SetOperation;
 use crate::commands::sorted_set::{listed, store};
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::Value;
@@ -39,7 +39,7 @@ fn number_or_zero(number: f64) -> f64 {
 }
 
 /// The parsed arguments of a sorted set operation.
-struct CombineQuestion<'a> {
+struct CombineArgs<'a> {
     keys: &'a [Vec<u8>],
     weights: Vec<f64>,
     aggregate: Aggregate,
@@ -55,14 +55,14 @@ enum CombinePurpose {
     Count,
 }
 
-impl CombineQuestion<'_> {
+impl CombineArgs<'_> {
     /// Parses the arguments starting at `numkeys`.
     fn parse<'a>(
         db: &Db<'a>,
         at: usize,
-        combination: Combination,
+        combination: SetOperation,
         purpose: CombinePurpose,
-    ) -> Result<CombineQuestion<'a>, CommandError> {
+    ) -> Result<CombineArgs<'a>, CommandError> {
         let count = db.integer(at)?;
         let count = usize::try_from(count).ok().filter(|&count| count > 0).ok_or_else(|| {
             let name = db.name;
@@ -77,7 +77,7 @@ impl CombineQuestion<'_> {
         })?;
         let end = count.checked_add(at + 1).filter(|&end| end <= db.args.len());
         let end = end.ok_or(CommandError::SYNTAX)?;
-        let mut question = CombineQuestion {
+        let mut options = CombineArgs {
             keys: &db.args[at + 1..end],
             weights: vec![1.0; count],
             aggregate: Aggregate::Sum,
@@ -85,36 +85,36 @@ impl CombineQuestion<'_> {
             limit: usize::MAX,
         };
         let has_weights =
-            combination != Combination::Difference && purpose != CombinePurpose::Count;
+            combination != SetOperation::Difference && purpose != CombinePurpose::Count;
         let mut at = end;
         while at < db.args.len() {
             let left = db.args.len() - at - 1;
             if has_weights && left >= count && db.is(at, "weights") {
-                question.weights = weights(&db.args[at + 1..=at + count])?;
+                options.weights = weights(&db.args[at + 1..=at + count])?;
                 at += count;
             } else if has_weights && left >= 1 && db.is(at, "aggregate") {
-                question.aggregate = aggregate(db.word(at + 1))?;
+                options.aggregate = aggregate(db.arg(at + 1))?;
                 at += 1;
             } else if purpose == CombinePurpose::Show && db.is(at, "withscores") {
-                question.with_scores = true;
+                options.with_scores = true;
             } else if purpose == CombinePurpose::Count && left >= 1 && db.is(at, "limit") {
-                question.limit = limit(db.word(at + 1))?;
+                options.limit = limit(db.arg(at + 1))?;
                 at += 1;
             } else {
                 return Err(CommandError::SYNTAX);
             }
             at += 1;
         }
-        Ok(question)
+        Ok(options)
     }
 
     /// Computes the resulting sorted set.
-    fn answer(&self, db: &mut Db<'_>, combination: Combination) -> Result<SortedSet, CommandError> {
+    fn evaluate(&self, db: &mut Db<'_>, combination: SetOperation) -> Result<SortedSet, CommandError> {
         let mut sources = Vec::new();
         for (key, weight) in self.keys.iter().zip(&self.weights) {
             sources.push((source(db, key)?, *weight));
         }
-        if combination != Combination::Difference {
+        if combination != SetOperation::Difference {
             // Floating-point addition is not associative, so process the inputs smallest first,
             // like Redis.
             sources.sort_by_key(|(source, _)| source.len());
@@ -126,17 +126,17 @@ impl CombineQuestion<'_> {
         let mut all = sources.next().unwrap_or_default();
         for source in sources {
             match combination {
-                Combination::Union => source.into_iter().for_each(|(member, score)| {
+                SetOperation::Union => source.into_iter().for_each(|(member, score)| {
                     all.entry(member)
                         .and_modify(|before| *before = self.aggregate.of(*before, score))
                         .or_insert(score);
                 }),
-                Combination::Intersection => all.retain(|member, score| {
+                SetOperation::Intersection => all.retain(|member, score| {
                     let other = source.get(member);
                     *score = other.map_or(*score, |other| self.aggregate.of(*score, *other));
                     other.is_some()
                 }),
-                Combination::Difference => all.retain(|member, _| !source.contains_key(member)),
+                SetOperation::Difference => all.retain(|member, _| !source.contains_key(member)),
             }
         }
         Ok(all.into_iter().map(|(member, score)| ScoredMember { score, member }).collect())
@@ -180,22 +180,22 @@ fn source(db: &mut Db<'_>, key: &[u8]) -> Result<Vec<ScoredMember>, CommandError
 }
 
 /// Implements ZINTER, ZUNION and ZDIFF.
-pub fn combine_and_reply(db: &mut Db<'_>, combination: Combination) -> CommandResult {
-    let question = CombineQuestion::parse(db, 1, combination, CombinePurpose::Show)?;
-    let set = question.answer(db, combination)?;
-    Ok(listed(set.iter(), question.with_scores.then_some(db.release)))
+pub fn combine_and_reply(db: &mut Db<'_>, combination: SetOperation) -> CommandResult {
+    let options = CombineArgs::parse(db, 1, combination, CombinePurpose::Show)?;
+    let set = options.evaluate(db, combination)?;
+    Ok(listed(set.iter(), options.with_scores.then_some(db.release)))
 }
 
 /// Implements ZINTERSTORE, ZUNIONSTORE and ZDIFFSTORE.
-pub fn combine_and_store(db: &mut Db<'_>, combination: Combination) -> CommandResult {
-    let question = CombineQuestion::parse(db, 2, combination, CombinePurpose::Store)?;
-    let (target, set) = (db.key(1), question.answer(db, combination)?);
+pub fn combine_and_store(db: &mut Db<'_>, combination: SetOperation) -> CommandResult {
+    let options = CombineArgs::parse(db, 2, combination, CombinePurpose::Store)?;
+    let (target, set) = (db.key(1), options.evaluate(db, combination)?);
     store(db, target, set)
 }
 
 /// Implements `ZINTERCARD numkeys key [key …] [LIMIT limit]`.
 pub fn zintercard(db: &mut Db<'_>) -> CommandResult {
-    let question = CombineQuestion::parse(db, 1, Combination::Intersection, CombinePurpose::Count)?;
-    let len = question.answer(db, Combination::Intersection)?.len();
-    Ok(Reply::Int(len.min(question.limit) as i64))
+    let options = CombineArgs::parse(db, 1, SetOperation::Intersection, CombinePurpose::Count)?;
+    let len = options.evaluate(db, SetOperation::Intersection)?.len();
+    Ok(Reply::Int(len.min(options.limit) as i64))
 }

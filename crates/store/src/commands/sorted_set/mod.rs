@@ -10,7 +10,7 @@ pub use combine::{combine_and_reply, combine_and_store, zintercard};
 pub use pop::{ScoreEnd, bzmpop, pop, pop_one_or_block, serve, zmpop};
 pub use range::{RangeKind, count, range, remove_range, zrangestore};
 
-use crate::commands::draw::DrawQuestion;
+use crate::commands::random_member::SampleArgs;
 use crate::commands::{CommandError, CommandResult, Db, Direction};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
@@ -29,7 +29,7 @@ pub(super) fn store(db: &mut Db<'_>, target: Key<'_>, set: SortedSet) -> Command
 }
 
 /// Formats a score the way `release` does.
-pub(super) fn printed(number: f64, release: Release) -> String {
+pub(super) fn format_score(number: f64, release: Release) -> String {
     match PRINTS_SHORTEST_SCORES.is_in(release) {
         true => float::shortest(number),
         false => float::general(number),
@@ -38,12 +38,12 @@ pub(super) fn printed(number: f64, release: Release) -> String {
 
 fn score_of(set: Option<&SortedSet>, member: &[u8], release: Release) -> Reply {
     let score = set.and_then(|set| set.score(member));
-    score.map_or(Reply::Nil, |score| Reply::Double(printed(score, release)))
+    score.map_or(Reply::Nil, |score| Reply::Double(format_score(score, release)))
 }
 
 /// Returns a member and its score.
 fn scored(it: &ScoredMember, release: Release) -> Vec<Reply> {
-    vec![Reply::bulk(&it.member), Reply::Double(printed(it.score, release))]
+    vec![Reply::bulk(&it.member), Reply::Double(format_score(it.score, release))]
 }
 
 /// Builds a reply from members. Scores are included if `scores_for` gives a release to format them
@@ -67,7 +67,7 @@ pub fn zcard(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `ZSCORE key member`.
 pub fn zscore(db: &mut Db<'_>) -> CommandResult {
-    let (key, member, release) = (db.key(1), db.word(2), db.release);
+    let (key, member, release) = (db.key(1), db.arg(2), db.release);
     Ok(score_of(read(db, key)?, member, release))
 }
 
@@ -89,7 +89,7 @@ pub fn zrem(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `ZRANK|ZREVRANK key member [WITHSCORE]`.
 pub fn rank(db: &mut Db<'_>, direction: Direction) -> CommandResult {
-    let (key, member, release) = (db.key(1), db.word(2), db.release);
+    let (key, member, release) = (db.key(1), db.arg(2), db.release);
     let with_score = match db.args {
         [_, _, _] => false,
         [_, _, _, word] if word.eq_ignore_ascii_case(b"withscore") => true,
@@ -103,7 +103,7 @@ pub fn rank(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     });
     Ok(match found {
         Some((rank, score)) if with_score => {
-            Reply::Array(vec![rank, Reply::Double(printed(score, release))])
+            Reply::Array(vec![rank, Reply::Double(format_score(score, release))])
         }
         Some((rank, _)) => rank,
         None if with_score => Reply::NilArray,
@@ -114,16 +114,16 @@ pub fn rank(db: &mut Db<'_>, direction: Direction) -> CommandResult {
 /// Implements `ZRANDMEMBER key [count [WITHSCORES]]`. A negative count allows duplicates.
 pub fn zrandmember(db: &mut Db<'_>) -> CommandResult {
     let (key, release) = (db.key(1), db.release);
-    let question = DrawQuestion::parse(db, "withscores")?;
+    let options = SampleArgs::parse(db, "withscores")?;
     let len = read(db, key)?.map_or(0, SortedSet::len);
-    let drawn = db.draw_places(len, question)?;
+    let drawn = db.sample_indices(len, options)?;
     let set = match db.keys().get(key).map(|entry| &entry.value) {
         Some(Value::SortedSet(set)) if len > 0 => set,
-        _ => return Ok(question.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new()))),
+        _ => return Ok(options.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new()))),
     };
     let mut members = drawn.into_iter().filter_map(|at| set.get(at));
-    Ok(match question.count {
+    Ok(match options.count {
         None => members.next().map_or(Reply::Nil, |it| Reply::bulk(&it.member)),
-        Some(_) => listed(members, question.in_pairs.then_some(release)),
+        Some(_) => listed(members, options.in_pairs.then_some(release)),
     })
 }

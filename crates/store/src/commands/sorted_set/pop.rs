@@ -1,6 +1,6 @@
 //! Sorted set pops and their blocking variants.
 
-use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, ScorePopping};
+use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, SortedSetPop};
 use crate::commands::error::{self, CommandResult, integer};
 use crate::commands::sorted_set::{listed, scored, write};
 use crate::commands::{CommandError, Db};
@@ -84,13 +84,13 @@ pub fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
 }
 
 /// Pops from the first sorted set that has members, if there is one.
-fn pop_first(db: &mut Db<'_>, popping: &ScorePopping) -> Result<Option<Reply>, CommandError> {
+fn pop_first(db: &mut Db<'_>, popping: &SortedSetPop) -> Result<Option<Reply>, CommandError> {
     for key in &popping.keys {
         let Some(set) = write(db, key.into())? else { continue };
         let members = popping.end.pop(set, popping.count.unwrap_or(1));
         db.set_changed(key.into(), members.len());
-        let told = popping.count.map(|_| members.len());
-        db.server.propagate_instead(popping.end.propagated(key, told));
+        let count = popping.count.map(|_| members.len());
+        db.server.propagate_instead(popping.end.propagated(key, count));
         return Ok(Some(popped(key, &members, popping.count.is_some(), db.release)));
     }
     Ok(None)
@@ -100,9 +100,9 @@ fn multi_pop(
     db: &Db<'_>,
     first: usize,
     until: Option<Millis>,
-) -> Result<ScorePopping, CommandError> {
+) -> Result<SortedSetPop, CommandError> {
     let (keys, end, count) = db.multi_pop(first, ScoreEnd::parse)?;
-    Ok(ScorePopping { until, keys, end, count: Some(count) })
+    Ok(SortedSetPop { until, keys, end, count: Some(count) })
 }
 
 /// Implements `ZMPOP numkeys key [key …] MIN|MAX [COUNT count]`.
@@ -111,7 +111,7 @@ pub fn zmpop(db: &mut Db<'_>) -> CommandResult {
     Ok(pop_first(db, &popping)?.unwrap_or(Reply::NilArray))
 }
 
-fn pop_or_block(db: &mut Db<'_>, popping: ScorePopping) -> BlockingResult {
+fn pop_or_block(db: &mut Db<'_>, popping: SortedSetPop) -> BlockingResult {
     Ok(match pop_first(db, &popping)? {
         Some(reply) => BlockingOutcome::Done(reply),
         None => db.block(KeyWait::SortedSet(popping), Reply::NilArray),
@@ -128,11 +128,11 @@ pub fn bzmpop(db: &mut Db<'_>) -> BlockingResult {
 pub fn pop_one_or_block(db: &mut Db<'_>, end: ScoreEnd) -> BlockingResult {
     let last = db.args.len() - 1;
     let (until, keys) = (db.deadline_in_seconds(last)?, db.args[1..last].to_vec());
-    pop_or_block(db, ScorePopping { until, keys, end, count: None })
+    pop_or_block(db, SortedSetPop { until, keys, end, count: None })
 }
 
 /// Serves a blocked client from the sorted set at `key`. Returns `None` if the client has to keep waiting.
-pub fn serve(db: &mut Db<'_>, key: &[u8], popping: &ScorePopping) -> Option<Reply> {
+pub fn serve(db: &mut Db<'_>, key: &[u8], popping: &SortedSetPop) -> Option<Reply> {
     let Value::SortedSet(set) = db.write(key)? else { return None };
     let members = popping.end.pop(set, popping.count.unwrap_or(1));
     if set.is_empty() {

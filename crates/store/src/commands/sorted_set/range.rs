@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use crate::commands::error::{CommandResult, integer};
-use crate::commands::list::places;
+use crate::commands::list::resolve_range;
 use crate::commands::sorted_set::{listed, read, store, write};
 use crate::commands::{CommandError, Db, Direction};
-use crate::keys::sorted_set::{IntervalEnd, ScoredMember, SortedSet};
+use crate::keys::sorted_set::{RangeBound, ScoredMember, SortedSet};
 use crate::resp3::Reply;
 use crate::text::float;
 
@@ -22,8 +22,8 @@ pub enum RangeKind {
 #[derive(Debug, Clone, Copy)]
 enum SortedRange<'a> {
     Ranks(i64, i64),
-    Scores([IntervalEnd<f64>; 2]),
-    Members([IntervalEnd<&'a [u8]>; 2]),
+    Scores([RangeBound<f64>; 2]),
+    Members([RangeBound<&'a [u8]>; 2]),
 }
 
 impl SortedRange<'_> {
@@ -41,10 +41,10 @@ impl SortedRange<'_> {
 
     /// Resolves the range to indices in `set`. If `reverse` is set, ranks count from the highest
     /// score.
-    fn places(&self, set: &SortedSet, reverse: bool) -> Range<usize> {
+    fn indices(&self, set: &SortedSet, reverse: bool) -> Range<usize> {
         match *self {
             SortedRange::Ranks(start, end) => {
-                let (range, len) = (places(start, end, set.len()), set.len());
+                let (range, len) = (resolve_range(start, end, set.len()), set.len());
                 if reverse { len - range.end..len - range.start } else { range }
             }
             SortedRange::Scores(ends) => set.with_scores(ends),
@@ -53,26 +53,26 @@ impl SortedRange<'_> {
     }
 }
 
-fn score(text: &[u8]) -> Result<IntervalEnd<f64>, CommandError> {
+fn score(text: &[u8]) -> Result<RangeBound<f64>, CommandError> {
     let wrong = CommandError::fixed("ERR min or max is not a float");
     match text.strip_prefix(b"(") {
-        Some(open) => float::parse_lax(open).map(IntervalEnd::Without).ok_or(wrong),
-        None => float::parse_lax(text).map(IntervalEnd::With).ok_or(wrong),
+        Some(open) => float::parse_lax(open).map(RangeBound::Without).ok_or(wrong),
+        None => float::parse_lax(text).map(RangeBound::With).ok_or(wrong),
     }
 }
 
-fn member(text: &[u8]) -> Result<IntervalEnd<&[u8]>, CommandError> {
+fn member(text: &[u8]) -> Result<RangeBound<&[u8]>, CommandError> {
     match text {
-        b"-" => Ok(IntervalEnd::Front),
-        b"+" => Ok(IntervalEnd::Back),
-        [b'[', member @ ..] => Ok(IntervalEnd::With(member)),
-        [b'(', member @ ..] => Ok(IntervalEnd::Without(member)),
+        b"-" => Ok(RangeBound::Front),
+        b"+" => Ok(RangeBound::Back),
+        [b'[', member @ ..] => Ok(RangeBound::With(member)),
+        [b'(', member @ ..] => Ok(RangeBound::Without(member)),
         _ => Err(CommandError::fixed("ERR min or max not valid string range item")),
     }
 }
 
 /// The parsed arguments of ZRANGE and related commands.
-struct RangeQuestion<'a> {
+struct RangeArgs<'a> {
     range: SortedRange<'a>,
     /// Return the highest scores first.
     reverse: bool,
@@ -83,7 +83,7 @@ struct RangeQuestion<'a> {
     limit: usize,
 }
 
-impl RangeQuestion<'_> {
+impl RangeArgs<'_> {
     /// Parses the arguments starting at the range. Options already implied by the command name
     /// (`named`) are rejected.
     fn parse<'a>(
@@ -91,7 +91,7 @@ impl RangeQuestion<'_> {
         first: usize,
         named: Option<(RangeKind, Direction)>,
         stores: bool,
-    ) -> Result<RangeQuestion<'a>, CommandError> {
+    ) -> Result<RangeArgs<'a>, CommandError> {
         let (mut kind, mut reverse) =
             (named.map(|(kind, _)| kind), named.is_some_and(|it| it.1 == Direction::Reverse));
         let (mut with_scores, mut skip, mut limit) = (false, 0, -1);
@@ -125,7 +125,7 @@ impl RangeQuestion<'_> {
                 "ERR syntax error, WITHSCORES not supported in combination with BYLEX",
             ));
         }
-        let (mut start, mut end) = (db.word(first), db.word(first + 1));
+        let (mut start, mut end) = (db.arg(first), db.arg(first + 1));
         if reverse && kind != RangeKind::Ranks {
             (start, end) = (end, start);
         }
@@ -133,11 +133,11 @@ impl RangeQuestion<'_> {
         // A negative count means no limit, and a negative offset gives an empty result.
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-        Ok(RangeQuestion { range, reverse, with_scores, skip, limit })
+        Ok(RangeArgs { range, reverse, with_scores, skip, limit })
     }
 
-    fn answer<'s>(&self, set: &'s SortedSet) -> Vec<&'s ScoredMember> {
-        let members = set.range(self.range.places(set, self.reverse));
+    fn select<'s>(&self, set: &'s SortedSet) -> Vec<&'s ScoredMember> {
+        let members = set.range(self.range.indices(set, self.reverse));
         match self.reverse {
             true => members.rev().skip(self.skip).take(self.limit).collect(),
             false => members.skip(self.skip).take(self.limit).collect(),
@@ -148,36 +148,36 @@ impl RangeQuestion<'_> {
 /// Implements ZRANGE. For older commands such as ZREVRANGE and ZRANGEBYSCORE, `named` gives the
 /// range kind and direction implied by the name.
 pub fn range(db: &mut Db<'_>, named: Option<(RangeKind, Direction)>) -> CommandResult {
-    let question = RangeQuestion::parse(db, 2, named, false)?;
+    let options = RangeArgs::parse(db, 2, named, false)?;
     let (key, release) = (db.key(1), db.release);
-    let found = read(db, key)?.map(|set| question.answer(set)).unwrap_or_default();
-    Ok(listed(found.into_iter(), question.with_scores.then_some(release)))
+    let found = read(db, key)?.map(|set| options.select(set)).unwrap_or_default();
+    Ok(listed(found.into_iter(), options.with_scores.then_some(release)))
 }
 
 /// Implements `ZRANGESTORE destination key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count]`.
 pub fn zrangestore(db: &mut Db<'_>) -> CommandResult {
-    let question = RangeQuestion::parse(db, 3, None, true)?;
+    let options = RangeArgs::parse(db, 3, None, true)?;
     let (target, source) = (db.key(1), db.key(2));
-    let found = read(db, source)?.map(|set| question.answer(set)).unwrap_or_default();
+    let found = read(db, source)?.map(|set| options.select(set)).unwrap_or_default();
     let found = found.into_iter().cloned().collect();
     store(db, target, found)
 }
 
 /// Implements `ZCOUNT|ZLEXCOUNT key min max`.
 pub fn count(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
-    let range = SortedRange::parse(kind, db.word(2), db.word(3))?;
+    let range = SortedRange::parse(kind, db.arg(2), db.arg(3))?;
     let key = db.key(1);
-    Ok(Reply::Int(read(db, key)?.map_or(0, |set| range.places(set, false).len()) as i64))
+    Ok(Reply::Int(read(db, key)?.map_or(0, |set| range.indices(set, false).len()) as i64))
 }
 
 /// Implements `ZREMRANGEBYRANK|ZREMRANGEBYSCORE|ZREMRANGEBYLEX key min max`.
 pub fn remove_range(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
-    let range = SortedRange::parse(kind, db.word(2), db.word(3))?;
+    let range = SortedRange::parse(kind, db.arg(2), db.arg(3))?;
     let key = db.key(1);
     let removed = write(db, key)?.map_or(0, |set| {
-        let doomed = range.places(set, false);
+        let to_remove = range.indices(set, false);
         // Remove from the back so that the remaining indices stay valid.
-        doomed.rev().filter_map(|at| set.remove_at(at)).count()
+        to_remove.rev().filter_map(|at| set.remove_at(at)).count()
     });
     db.set_changed(key, removed);
     Ok(Reply::Int(removed as i64))

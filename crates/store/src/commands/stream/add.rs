@@ -12,7 +12,7 @@ const HAS_AUTO_SEQUENCE: Since = Since::redis(7, 0);
 const STANDARD_ARITY_ERROR: Since = Since::redis(7, 0);
 
 /// The default LIMIT for approximate trimming.
-const CUT_AT_ONCE: usize = 10_000;
+const DEFAULT_TRIM_LIMIT: usize = 10_000;
 
 /// The MAXLEN or MINID option of XADD and XTRIM.
 #[derive(Debug, Clone, Copy)]
@@ -47,7 +47,7 @@ impl AddOptions {
     /// Parses the options and, for XADD, the ID. Also returns the index of the next argument.
     fn parse(db: &Db<'_>, adds: bool) -> Result<(AddOptions, usize), CommandError> {
         let mut options = AddOptions::default();
-        let (mut limit, mut is_about, mut most) = (None, false, None);
+        let (mut limit, mut is_approximate, mut max_removed) = (None, false, None);
         let (mut at, mut limit_at) = (2, 0);
         while at < db.args.len() && options.new_id.is_none() {
             let left = db.args.len() - at - 1;
@@ -60,7 +60,7 @@ impl AddOptions {
                     ));
                 }
                 let sign = left >= 2 && (db.is(at + 1, "~") || db.is(at + 1, "="));
-                is_about = sign && db.is(at + 1, "~");
+                is_approximate = sign && db.is(at + 1, "~");
                 at += 1 + usize::from(sign);
                 limit_at = at;
                 limit = Some(if trims_by_length {
@@ -68,12 +68,12 @@ impl AddOptions {
                     let length = usize::try_from(db.integer(at)?).map_err(|_| negative)?;
                     StreamLimit::Length(length)
                 } else {
-                    StreamLimit::Id(id(db.word(at), 0)?)
+                    StreamLimit::Id(id(db.arg(at), 0)?)
                 });
             } else if db.is(at, "limit") && left >= 1 {
                 at += 1;
                 let negative = CommandError::fixed("ERR The LIMIT argument must be >= 0.");
-                most = Some(usize::try_from(db.integer(at)?).map_err(|_| negative)?);
+                max_removed = Some(usize::try_from(db.integer(at)?).map_err(|_| negative)?);
             } else if adds && db.is(at, "nomkstream") {
                 options.only_existing = true;
             } else if adds {
@@ -83,7 +83,7 @@ impl AddOptions {
             }
             at += 1;
         }
-        if limit.is_none() && most.is_some_and(|most| most > 0) {
+        if limit.is_none() && max_removed.is_some_and(|most| most > 0) {
             return Err(CommandError::fixed(
                 "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy",
             ));
@@ -95,19 +95,19 @@ impl AddOptions {
         }
         // A master rewrites `~` to `=` but keeps the client's LIMIT, so replicas must accept the
         // combination.
-        if most.is_some() && !is_about && !db.server.is_from_master() {
+        if max_removed.is_some() && !is_approximate && !db.server.is_from_master() {
             return Err(CommandError::fixed(
                 "ERR syntax error, LIMIT cannot be used without the special ~ option",
             ));
         }
-        let only_nodes = is_about.then_some(most.unwrap_or(CUT_AT_ONCE));
+        let only_nodes = is_approximate.then_some(max_removed.unwrap_or(DEFAULT_TRIM_LIMIT));
         options.trimming = limit.map(|limit| Trimming { limit, only_nodes, at: limit_at });
         Ok((options, at))
     }
 }
 
 fn new_id(db: &Db<'_>, at: usize) -> Result<NewId, CommandError> {
-    let word = db.word(at);
+    let word = db.arg(at);
     let any_number = word.strip_suffix(b"-*").filter(|_| HAS_AUTO_SEQUENCE.is_in(db.release));
     Ok(match (word, any_number) {
         (b"*", _) => NewId::Next,
@@ -155,7 +155,7 @@ pub fn xadd(db: &mut Db<'_>) -> CommandResult {
     if options.only_existing && write(db, key)?.is_none() {
         return Ok(Reply::Nil);
     }
-    let mut told = db.args.to_vec();
+    let mut propagated = db.args.to_vec();
     let stream = write_or_create(db, key)?;
     let next = stream.next_id(now).ok_or(CommandError::fixed(
         "ERR The stream has exhausted the last possible ID, unable to add more items",
@@ -171,13 +171,13 @@ pub fn xadd(db: &mut Db<'_>) -> CommandResult {
     let id = id.filter(|id| stream.add(*id, words.to_vec())).ok_or(CommandError::fixed(
         "ERR The ID specified in XADD is equal or smaller than the target stream top item",
     ))?;
-    told[at - 1] = id.to_string().into_bytes();
+    propagated[at - 1] = id.to_string().into_bytes();
     if let Some(trimming) = options.trimming {
         trimming.apply(stream);
-        trimming.make_exact(stream, &mut told);
+        trimming.make_exact(stream, &mut propagated);
     }
     db.touched(&key);
-    db.server.propagate_instead(told);
+    db.server.propagate_instead(propagated);
     Ok(Reply::bulk(id.to_string()))
 }
 
@@ -185,13 +185,13 @@ pub fn xadd(db: &mut Db<'_>) -> CommandResult {
 pub fn xtrim(db: &mut Db<'_>) -> CommandResult {
     let (options, _) = AddOptions::parse(db, false)?;
     let key = db.key(1);
-    let mut told = db.args.to_vec();
+    let mut propagated = db.args.to_vec();
     let (Some(stream), Some(trimming)) = (write(db, key)?, options.trimming) else {
         return Ok(Reply::Int(0));
     };
     let cut = trimming.apply(stream);
-    trimming.make_exact(stream, &mut told);
+    trimming.make_exact(stream, &mut propagated);
     db.changed(&key, cut);
-    db.server.propagate_instead(told);
+    db.server.propagate_instead(propagated);
     Ok(Reply::Int(cut as i64))
 }

@@ -1,9 +1,9 @@
 //! XCLAIM and XAUTOCLAIM, which transfer pending entries to another consumer.
 
 use crate::commands::error::{CommandResult, integer, text};
-use crate::commands::stream::deliver::{claimed, tell};
+use crate::commands::stream::deliver::{xclaim_command, propagate_all};
 use crate::commands::stream::group::{group_mut, no_key_or_group};
-use crate::commands::stream::{bound, id, shown, shown_id, write};
+use crate::commands::stream::{bound, id, entry_reply, id_reply, write};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::PendingItem;
@@ -20,7 +20,7 @@ struct ItemClaim<'a> {
     key: &'a [u8],
     group: &'a [u8],
     consumer: &'a [u8],
-    least_idle: i64,
+    min_idle: i64,
     now: Millis,
     /// The delivery time to record.
     delivered: Millis,
@@ -46,23 +46,23 @@ impl ItemClaim<'_> {
         &self,
         stream: &mut Stream,
         id: StreamId,
-        told: &mut Vec<Args>,
+        propagated: &mut Vec<Args>,
     ) -> Option<ClaimedItem> {
-        let item = stream.get(id).map(shown);
+        let item = stream.get(id).map(entry_reply);
         let group = stream.groups.get_mut(self.group)?;
         let before = group.pending.get(&id);
         if item.is_none() && (self.forgets_deleted || before.is_none()) {
             let forgotten = before?.clone();
             // The entry is deleted on replicas too, so this XCLAIM removes it from their pending
             // lists.
-            told.push(claimed(self.key, self.group, id, &forgotten, group.last_id));
+            propagated.push(xclaim_command(self.key, self.group, id, &forgotten, group.last_id));
             group.acknowledge(id);
             return Some(ClaimedItem::Deleted);
         }
         if before.is_none() && !self.force {
             return None;
         }
-        if before.is_some_and(|before| (self.now - before.delivered).0 < self.least_idle) {
+        if before.is_some_and(|before| (self.now - before.delivered).0 < self.min_idle) {
             return None;
         }
         let more = u64::from(!self.only_ids);
@@ -72,14 +72,14 @@ impl ItemClaim<'_> {
             delivered: self.delivered,
             deliveries: self.deliveries.unwrap_or(deliveries),
         };
-        group.see(self.consumer, self.now);
+        group.touch_consumer(self.consumer, self.now);
         if let Some(consumer) = group.consumers.get_mut(self.consumer) {
             consumer.active = Some(self.now);
         }
-        told.push(claimed(self.key, self.group, id, &pending, group.last_id));
+        propagated.push(xclaim_command(self.key, self.group, id, &pending, group.last_id));
         group.deliver(id, pending);
         Some(ClaimedItem::Shown(match self.only_ids {
-            true => shown_id(id),
+            true => id_reply(id),
             false => item.unwrap_or(Reply::Nil),
         }))
     }
@@ -87,17 +87,17 @@ impl ItemClaim<'_> {
 
 fn idle_time(db: &Db<'_>, at: usize) -> Result<i64, CommandError> {
     let name = db.name.to_uppercase();
-    integer(db.word(at))
+    integer(db.arg(at))
         .map(|idle| idle.max(0))
         .map_err(|_| CommandError::err(format_args!("Invalid min-idle-time argument for {name}")))
 }
 
 fn claim<'a>(db: &Db<'a>) -> Result<ItemClaim<'a>, CommandError> {
     Ok(ItemClaim {
-        key: db.word(1),
-        group: db.word(2),
-        consumer: db.word(3),
-        least_idle: idle_time(db, 4)?,
+        key: db.arg(1),
+        group: db.arg(2),
+        consumer: db.arg(3),
+        min_idle: idle_time(db, 4)?,
         now: db.now,
         delivered: db.now,
         deliveries: None,
@@ -115,7 +115,7 @@ fn options(
 ) -> Result<StreamId, CommandError> {
     let mut last_id = StreamId::default();
     while at < db.args.len() {
-        let name = db.word(at).to_ascii_uppercase();
+        let name = db.arg(at).to_ascii_uppercase();
         let value = db.args.get(at + 1);
         let number = || {
             let number = value.and_then(|value| integer(value).ok());
@@ -132,7 +132,7 @@ fn options(
             (b"RETRYCOUNT", Some(_)) => claim.deliveries = u64::try_from(number()?).ok(),
             (b"LASTID", Some(value)) => last_id = id(value, 0)?,
             _ => {
-                let name = text(db.word(at));
+                let name = text(db.arg(at));
                 return Err(CommandError::err(format_args!("Unrecognized XCLAIM option '{name}'")));
             }
         }
@@ -147,44 +147,44 @@ fn options(
 /// Implements XCLAIM.
 pub fn xclaim(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    if group_mut(db, key, db.word(2))?.is_none() {
-        return Err(no_key_or_group(db.word(2), key.bytes));
+    if group_mut(db, key, db.arg(2))?.is_none() {
+        return Err(no_key_or_group(db.arg(2), key.bytes));
     }
     let mut claim = claim(db)?;
     let ids: Vec<StreamId> =
         db.args[5..].iter().map_while(|word| StreamId::parse(word, 0)).collect();
     let last_id = options(db, &mut claim, 5 + ids.len())?;
-    let (mut told, mut found) = (Vec::new(), Vec::new());
+    let (mut propagated, mut found) = (Vec::new(), Vec::new());
     let mut changes = 0;
     if let Some(stream) = write(db, key)? {
         if let Some(group) = stream.groups.get_mut(claim.group).filter(|it| last_id > it.last_id) {
             group.last_id = last_id;
             let last_id = last_id.to_string();
-            told.push(args([b"XGROUP", &b"SETID"[..], claim.key, claim.group, last_id.as_bytes()]));
+            propagated.push(args([b"XGROUP", &b"SETID"[..], claim.key, claim.group, last_id.as_bytes()]));
         }
         for id in ids {
-            if let Some(ClaimedItem::Shown(item)) = claim.apply(stream, id, &mut told) {
+            if let Some(ClaimedItem::Shown(item)) = claim.apply(stream, id, &mut propagated) {
                 found.push(item);
             }
         }
-        changes = told.len();
+        changes = propagated.len();
     }
     db.changed(&key, changes);
-    tell(db, told);
+    propagate_all(db, propagated);
     Ok(Reply::Array(found))
 }
 
 /// Implements `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
 pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
     /// At most `count` times this many pending entries are scanned.
-    const LOOKED_AT: usize = 10;
+    const ATTEMPTS_FACTOR: usize = 10;
     let mut claim = claim(db)?;
-    let (key, start) = (db.key(1), bound(db.word(5), false)?);
+    let (key, start) = (db.key(1), bound(db.arg(5), false)?);
     let (mut count, mut at) = (100, 6);
     while at < db.args.len() {
         if db.is(at, "count") && at + 1 < db.args.len() {
             at += 1;
-            let given = integer(db.word(at)).ok().and_then(|count| usize::try_from(count).ok());
+            let given = integer(db.arg(at)).ok().and_then(|count| usize::try_from(count).ok());
             let wrong = CommandError::fixed("ERR COUNT must be > 0");
             count = given.filter(|count| *count > 0).ok_or(wrong)?;
         } else if db.is(at, "justid") {
@@ -197,25 +197,25 @@ pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
     let group = group_mut(db, key, claim.group)?;
     let group = group.ok_or_else(|| no_key_or_group(claim.group, key.bytes))?;
     let ids = group.pending.range(start..).map(|(id, _)| *id);
-    let ids: Vec<StreamId> = ids.take(count.saturating_mul(LOOKED_AT).saturating_add(1)).collect();
-    let (mut told, mut found, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
+    let ids: Vec<StreamId> = ids.take(count.saturating_mul(ATTEMPTS_FACTOR).saturating_add(1)).collect();
+    let (mut propagated, mut found, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
     let mut next = StreamId::default();
     if let Some(stream) = write(db, key)? {
         for (number, id) in ids.into_iter().enumerate() {
-            if found.len() + deleted.len() == count || number == count.saturating_mul(LOOKED_AT) {
+            if found.len() + deleted.len() == count || number == count.saturating_mul(ATTEMPTS_FACTOR) {
                 next = id;
                 break;
             }
-            match claim.apply(stream, id, &mut told) {
+            match claim.apply(stream, id, &mut propagated) {
                 Some(ClaimedItem::Shown(item)) => found.push(item),
-                Some(ClaimedItem::Deleted) => deleted.push(shown_id(id)),
+                Some(ClaimedItem::Deleted) => deleted.push(id_reply(id)),
                 None => {}
             }
         }
     }
-    db.changed(&key, told.len());
-    tell(db, told);
-    let mut reply = vec![shown_id(next), Reply::Array(found)];
+    db.changed(&key, propagated.len());
+    propagate_all(db, propagated);
+    let mut reply = vec![id_reply(next), Reply::Array(found)];
     reply.extend(claim.forgets_deleted.then_some(Reply::Array(deleted)));
     Ok(Reply::Array(reply))
 }

@@ -2,8 +2,8 @@
 
 use crate::commands::Db;
 use crate::commands::blocking::GroupReader;
-use crate::commands::stream::{shown, shown_id};
-use crate::keys::stream::{Item, Stream, StreamId};
+use crate::commands::stream::{entry_reply, id_reply};
+use crate::keys::stream::{StreamEntry, Stream, StreamId};
 use crate::keys::stream_group::PendingItem;
 use crate::resp::{Args, args};
 use crate::resp3::Reply;
@@ -33,44 +33,44 @@ pub(super) struct GroupRead<'a> {
 
 impl GroupRead<'_> {
     /// Performs the read. Returns the entries, if any, and the commands to propagate.
-    pub(super) fn answer(&self, stream: &mut Stream) -> (Option<Vec<Reply>>, Vec<Args>) {
+    pub(super) fn execute(&self, stream: &mut Stream) -> (Option<Vec<Reply>>, Vec<Args>) {
         let name = &self.reader.group;
         let Some(last_id) = stream.groups.get(name).map(|group| group.last_id) else {
             return (None, Vec::new());
         };
-        let asks_for_news = self.after == StreamId::MAX;
-        let is_served = !asks_for_news || stream.items_behind(last_id).next().is_some();
+        let wants_new_entries = self.after == StreamId::MAX;
+        let is_served = !wants_new_entries || stream.entries_after(last_id).next().is_some();
         let is_known = is_served || EMPTY_READ_CREATES_CONSUMER.is_in(self.release);
         let group = stream.groups.get_mut(name).filter(|_| is_known);
-        let is_new = group.is_some_and(|group| group.see(&self.reader.consumer, self.now));
-        let mut told = Vec::new();
+        let is_new = group.is_some_and(|group| group.touch_consumer(&self.reader.consumer, self.now));
+        let mut propagated = Vec::new();
         if is_new
             && (self.reader.no_ack || (!is_served && PROPAGATES_LAST_ID_ONCE.is_in(self.release)))
         {
-            told.push(self.words("CREATECONSUMER", &self.reader.consumer));
+            propagated.push(self.xgroup_command("CREATECONSUMER", &self.reader.consumer));
         }
         if !is_served {
-            return (None, told);
+            return (None, propagated);
         }
-        let items = match asks_for_news {
-            true => self.deliver(stream, &mut told),
+        let items = match wants_new_entries {
+            true => self.deliver(stream, &mut propagated),
             false => self.history(stream),
         };
-        (items, told)
+        (items, propagated)
     }
 
     /// Builds an XGROUP command for this group.
-    fn words(&self, subcommand: &str, word: &[u8]) -> Args {
+    fn xgroup_command(&self, subcommand: &str, word: &[u8]) -> Args {
         args([b"XGROUP", subcommand.as_bytes(), self.key, &self.reader.group, word])
     }
 
     /// Delivers entries that the group has not seen yet to this consumer.
-    fn deliver(&self, stream: &mut Stream, told: &mut Vec<Args>) -> Option<Vec<Reply>> {
+    fn deliver(&self, stream: &mut Stream, propagated: &mut Vec<Args>) -> Option<Vec<Reply>> {
         let counts = COUNTS_ENTRIES_READ.is_in(self.release);
-        let tells_progress = ALWAYS_PROPAGATES_SETID.is_in(self.release);
+        let propagates_setid = ALWAYS_PROPAGATES_SETID.is_in(self.release);
         let group = stream.groups.get(&self.reader.group)?;
-        let items: Vec<Item> =
-            stream.items_behind(group.last_id).take(self.count).cloned().collect();
+        let items: Vec<StreamEntry> =
+            stream.entries_after(group.last_id).take(self.count).cloned().collect();
         let last = items.last()?.id;
         let read = stream.count_up_to(last, group, items.len() as u64).filter(|_| counts);
         let group = stream.groups.get_mut(&self.reader.group)?;
@@ -85,18 +85,18 @@ impl GroupRead<'_> {
             };
             let last_id =
                 if PROPAGATES_LAST_ID_ONCE.is_in(self.release) { old_id } else { item.id };
-            told.push(claimed(self.key, &self.reader.group, item.id, &pending, last_id));
+            propagated.push(xclaim_command(self.key, &self.reader.group, item.id, &pending, last_id));
             group.deliver(item.id, pending);
         }
-        if self.reader.no_ack || tells_progress {
-            let mut words = self.words("SETID", last.to_string().as_bytes());
+        if self.reader.no_ack || propagates_setid {
+            let mut words = self.xgroup_command("SETID", last.to_string().as_bytes());
             if counts {
                 let read = read.map_or("-1".to_owned(), |read| read.to_string());
                 words.extend(args(["ENTRIESREAD", &read]));
             }
-            told.push(words);
+            propagated.push(words);
         }
-        Some(items.iter().map(shown).collect())
+        Some(items.iter().map(entry_reply).collect())
     }
 
     /// Returns the consumer's pending entries. Deleted entries appear as an ID with no fields.
@@ -106,8 +106,8 @@ impl GroupRead<'_> {
         let Some(from) = self.after.next() else { return Some(Vec::new()) };
         let ids: Vec<StreamId> = consumer.pending.range(from..).take(self.count).copied().collect();
         let one = |id: StreamId| {
-            let Some(item) = stream.get(id).map(shown) else {
-                return Reply::Array(vec![shown_id(id), Reply::NilArray]);
+            let Some(item) = stream.get(id).map(entry_reply) else {
+                return Reply::Array(vec![id_reply(id), Reply::NilArray]);
             };
             let group = stream.groups.get_mut(&self.reader.group);
             if let Some(pending) = group.and_then(|group| group.pending.get_mut(&id)) {
@@ -120,7 +120,7 @@ impl GroupRead<'_> {
 }
 
 /// Builds the XCLAIM command that replicates a delivery.
-pub(super) fn claimed(
+pub(super) fn xclaim_command(
     key: &[u8],
     group: &[u8],
     id: StreamId,
@@ -144,10 +144,10 @@ pub(super) fn claimed(
 }
 
 /// Propagates commands, individually before Redis 7 and as one transaction since.
-pub(super) fn tell(db: &mut Db<'_>, mut told: Vec<Args>) {
-    let last = told.pop();
+pub(super) fn propagate_all(db: &mut Db<'_>, mut commands: Vec<Args>) {
+    let last = commands.pop();
     if !PROPAGATES_ATOMICALLY.is_in(db.release) {
-        told.drain(..).for_each(|words| db.server.propagate(words));
+        commands.drain(..).for_each(|words| db.server.propagate(words));
     }
-    told.into_iter().chain(last).for_each(|words| db.server.propagate_instead(words));
+    commands.into_iter().chain(last).for_each(|words| db.server.propagate_instead(words));
 }

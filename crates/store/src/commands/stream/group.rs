@@ -47,7 +47,7 @@ pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
         return Ok(db.server.help());
     }
     let is_later = HAS_ENTRIESREAD.is_in(db.release);
-    let name = text(db.word(1)).to_ascii_lowercase();
+    let name = text(db.arg(1)).to_ascii_lowercase();
     let takes = match name.as_str() {
         "create" => 5..=if is_later { 8 } else { 6 },
         "setid" => 5..=if is_later { 7 } else { 5 },
@@ -58,7 +58,7 @@ pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
     if !takes.contains(&words) {
         return Err(db.server.unknown_subcommand());
     }
-    let (key, group) = (db.key(2), db.word(3));
+    let (key, group) = (db.key(2), db.arg(3));
     let options = GroupOptions::parse(db, &name)?;
     let stream = write(db, key)?;
     if stream.is_none() && !options.makes_stream {
@@ -107,7 +107,7 @@ impl GroupOptions {
                 }
                 options.read = u64::try_from(read).ok();
             } else {
-                return Err(db.server.wrong_words());
+                return Err(db.server.subcommand_syntax_error());
             }
             at += 1;
         }
@@ -117,14 +117,14 @@ impl GroupOptions {
 
 /// Parses the group's starting ID, where `$` means the stream's last ID.
 fn start(db: &mut Db<'_>, key: Key<'_>) -> Result<StreamId, CommandError> {
-    match db.word(4) {
+    match db.arg(4) {
         b"$" => Ok(read(db, key)?.map_or(StreamId::default(), |stream| stream.last_id)),
         word => id(word, 0),
     }
 }
 
 fn create(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
-    let (key, name) = (db.key(2), db.word(3));
+    let (key, name) = (db.key(2), db.arg(3));
     let last_id = start(db, key)?;
     let stream = write_or_create(db, key)?;
     if stream.groups.contains_key(name) {
@@ -137,22 +137,22 @@ fn create(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
 }
 
 fn destroy(db: &mut Db<'_>) -> CommandResult {
-    let (key, group) = (db.key(2), db.word(3));
+    let (key, group) = (db.key(2), db.arg(3));
     let destroyed = write(db, key)?.and_then(|stream| stream.groups.remove(group)).is_some();
     db.changed(&key, usize::from(destroyed));
     Ok(Reply::Int(i64::from(destroyed)))
 }
 
 fn create_consumer(db: &mut Db<'_>) -> CommandResult {
-    let (key, group, name, now) = (db.key(2), db.word(3), db.word(4), db.now);
+    let (key, group, name, now) = (db.key(2), db.arg(3), db.arg(4), db.now);
     let is_new = group_mut(db, key, group)?
-        .is_some_and(|group| !group.consumers.contains_key(name) && group.see(name, now));
+        .is_some_and(|group| !group.consumers.contains_key(name) && group.touch_consumer(name, now));
     db.changed(&key, usize::from(is_new));
     Ok(Reply::Int(i64::from(is_new)))
 }
 
 fn delete_consumer(db: &mut Db<'_>) -> CommandResult {
-    let (key, group, name) = (db.key(2), db.word(3), db.word(4));
+    let (key, group, name) = (db.key(2), db.arg(3), db.arg(4));
     let pending = group_mut(db, key, group)?.and_then(|group| group.delete_consumer(name));
     let counts = pending.is_some() || !SKIPS_MISSING_CONSUMER.is_in(db.release);
     db.changed(&key, usize::from(counts));
@@ -161,7 +161,7 @@ fn delete_consumer(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `XACK key group id [id …]`.
 pub fn xack(db: &mut Db<'_>) -> CommandResult {
-    let (key, name, words) = (db.key(1), db.word(2), &db.args[3..]);
+    let (key, name, words) = (db.key(1), db.arg(2), &db.args[3..]);
     if group_mut(db, key, name)?.is_none() {
         return Ok(Reply::Int(0));
     }

@@ -1,7 +1,7 @@
 //! The XINFO command.
 
 use crate::commands::stream::group::no_group;
-use crate::commands::stream::{read, shown, shown_id};
+use crate::commands::stream::{read, entry_reply, id_reply};
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::{StreamConsumer, StreamGroup};
@@ -48,7 +48,7 @@ pub fn xinfo(db: &mut Db<'_>) -> CommandResult {
         ));
     }
     if db.is(1, "consumers") {
-        let name = db.word(3);
+        let name = db.arg(3);
         let group = stream.groups.get(name).ok_or_else(|| no_group(name, key.bytes))?;
         let consumers = group.consumers.iter();
         return Ok(Reply::Array(consumers.map(|it| of_consumer(it, now, release)).collect()));
@@ -57,7 +57,7 @@ pub fn xinfo(db: &mut Db<'_>) -> CommandResult {
         3 => return Ok(of_stream(&stream, release)),
         4 if db.is(3, "full") => 10,
         6 if db.is(3, "full") && db.is(4, "count") => usize::try_from(db.integer(5)?).unwrap_or(10),
-        _ => return Err(db.server.wrong_words()),
+        _ => return Err(db.server.subcommand_syntax_error()),
     };
     Ok(in_full(&stream, if most == 0 { usize::MAX } else { most }, release))
 }
@@ -68,14 +68,14 @@ fn head(stream: &Stream, release: Release) -> InfoFields {
         ("length", count(stream.len())),
         ("radix-tree-keys", count(stream.nodes().len())),
         ("radix-tree-nodes", count(tree_nodes(stream, release))),
-        ("last-generated-id", shown_id(stream.last_id)),
+        ("last-generated-id", id_reply(stream.last_id)),
     ];
     if REPORTS_LAG.is_in(release) {
         let first = stream.iter().next().map_or(StreamId::default(), |item| item.id);
         fields.extend([
-            ("max-deleted-entry-id", shown_id(stream.last_deleted)),
+            ("max-deleted-entry-id", id_reply(stream.last_deleted)),
             ("entries-added", Reply::Int(stream.added as i64)),
-            ("recorded-first-entry-id", shown_id(first)),
+            ("recorded-first-entry-id", id_reply(first)),
         ]);
     }
     if REPORTS_IDEMPOTENCY.is_in(release) {
@@ -94,7 +94,7 @@ fn head(stream: &Stream, release: Release) -> InfoFields {
 
 fn of_stream(stream: &Stream, release: Release) -> Reply {
     let mut fields = head(stream, release);
-    let item = |item| Option::map_or(item, Reply::Nil, shown);
+    let item = |item| Option::map_or(item, Reply::Nil, entry_reply);
     fields.extend([
         ("groups", count(stream.groups.len())),
         ("first-entry", item(stream.iter().next())),
@@ -128,7 +128,7 @@ fn of_group(
         ("name", Reply::bulk(name)),
         ("consumers", count(group.consumers.len())),
         ("pending", count(group.pending.len())),
-        ("last-delivered-id", shown_id(group.last_id)),
+        ("last-delivered-id", id_reply(group.last_id)),
     ];
     fields.extend(progress(stream, group, release));
     fields
@@ -170,16 +170,16 @@ fn of_consumer(
 
 fn in_full(stream: &Stream, most: usize, release: Release) -> Reply {
     let mut fields = head(stream, release);
-    fields.push(("entries", Reply::Array(stream.iter().take(most).map(shown).collect())));
+    fields.push(("entries", Reply::Array(stream.iter().take(most).map(entry_reply).collect())));
     let groups = stream.groups.iter().map(|(name, group)| {
         let pending = group.pending.iter().take(most).map(|(id, item)| {
             let (delivered, times) = (item.delivered.0, item.deliveries as i64);
             let consumer = Reply::bulk(&item.consumer);
-            Reply::Array(vec![shown_id(*id), consumer, Reply::Int(delivered), Reply::Int(times)])
+            Reply::Array(vec![id_reply(*id), consumer, Reply::Int(delivered), Reply::Int(times)])
         });
         let consumers = group.consumers.iter().map(|it| consumer_in_full(group, it, most, release));
         let mut fields =
-            vec![("name", Reply::bulk(name)), ("last-delivered-id", shown_id(group.last_id))];
+            vec![("name", Reply::bulk(name)), ("last-delivered-id", id_reply(group.last_id))];
         fields.extend(progress(stream, group, release));
         fields.push(("pel-count", count(group.pending.len())));
         if REPORTS_NACKED.is_in(release) {
@@ -204,7 +204,7 @@ fn consumer_in_full(
     let pending = consumer.pending.iter().take(most).filter_map(|id| {
         let item = group.pending.get(id)?;
         let (delivered, times) = (item.delivered.0, item.deliveries as i64);
-        Some(Reply::Array(vec![shown_id(*id), Reply::Int(delivered), Reply::Int(times)]))
+        Some(Reply::Array(vec![id_reply(*id), Reply::Int(delivered), Reply::Int(times)]))
     });
     let mut fields = vec![("name", Reply::bulk(name)), ("seen-time", Reply::Int(consumer.seen.0))];
     if REPORTS_ACTIVE_TIME.is_in(release) {

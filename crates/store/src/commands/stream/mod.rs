@@ -18,7 +18,7 @@ pub use read::{serve, xread, xreadgroup};
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::{CommandError, Db, Direction};
 use crate::keys::keyspace::{Key, Value};
-use crate::keys::stream::{Item, Stream, StreamId};
+use crate::keys::stream::{StreamEntry, Stream, StreamId};
 use crate::resp3::Reply;
 use crate::rules::Since;
 
@@ -33,12 +33,12 @@ fn id(text: &[u8], missing_seq: u64) -> Result<StreamId, CommandError> {
 
 accessors!(Stream, Stream);
 
-fn shown(item: &Item) -> Reply {
+fn entry_reply(item: &StreamEntry) -> Reply {
     let words = item.words.iter().map(Reply::bulk);
     Reply::Array(vec![Reply::bulk(item.id.to_string()), Reply::Array(words.collect())])
 }
 
-fn shown_id(id: StreamId) -> Reply {
+fn id_reply(id: StreamId) -> Reply {
     Reply::bulk(id.to_string())
 }
 
@@ -68,11 +68,11 @@ fn bound(text: &[u8], end: bool) -> Result<StreamId, CommandError> {
 pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     let reverse = direction == Direction::Reverse;
     let (from, to) = if reverse { (3, 2) } else { (2, 3) };
-    let (from, to) = (bound(db.word(from), false)?, bound(db.word(to), true)?);
+    let (from, to) = (bound(db.arg(from), false)?, bound(db.arg(to), true)?);
     let count = match db.args.len() {
         4 => usize::MAX,
         6 if db.is(4, "count") => {
-            usize::try_from(integer(db.word(5))?.max(0)).unwrap_or(usize::MAX)
+            usize::try_from(integer(db.arg(5))?.max(0)).unwrap_or(usize::MAX)
         }
         _ => return Err(CommandError::SYNTAX),
     };
@@ -83,8 +83,8 @@ pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     }
     let items = stream.range(from, to);
     Ok(Reply::Array(match reverse {
-        true => items.rev().take(count).map(shown).collect(),
-        false => items.take(count).map(shown).collect(),
+        true => items.rev().take(count).map(entry_reply).collect(),
+        false => items.take(count).map(entry_reply).collect(),
     }))
 }
 
@@ -103,7 +103,7 @@ pub fn xdel(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `XSETID key last-id [ENTRIESADDED entries-added MAXDELETEDID max-deleted-id]`.
 pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
-    let (key, last_id) = (db.key(1), id(db.word(2), 0)?);
+    let (key, last_id) = (db.key(1), id(db.arg(2), 0)?);
     let (mut added, mut last_deleted) = (None, None);
     let mut at = 3;
     while at < db.args.len() {
@@ -111,7 +111,7 @@ pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
             let negative = CommandError::fixed("ERR entries_added must be positive");
             added = Some(u64::try_from(db.integer(at + 1)?).map_err(|_| negative)?);
         } else if db.is(at, "maxdeletedid") && at + 1 < db.args.len() {
-            let deleted = id(db.word(at + 1), 0)?;
+            let deleted = id(db.arg(at + 1), 0)?;
             if deleted > last_id {
                 return Err(CommandError::fixed(
                     "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",

@@ -2,24 +2,24 @@
 
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::stream::group::no_key_or_group;
-use crate::commands::stream::{bound, read, shown_id};
+use crate::commands::stream::{bound, read, id_reply};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::StreamId;
 use crate::keys::stream_group::StreamGroup;
 use crate::resp3::Reply;
 
 /// The filter of the extended form of XPENDING.
-struct PendingQuestion<'a> {
-    least_idle: i64,
+struct PendingFilter<'a> {
+    min_idle: i64,
     from: StreamId,
     to: StreamId,
     count: usize,
     consumer: Option<&'a [u8]>,
 }
 
-impl PendingQuestion<'_> {
+impl PendingFilter<'_> {
     /// Parses `[[IDLE min-idle-time] start end count [consumer]]`.
-    fn parse(words: &[Vec<u8>]) -> Result<Option<PendingQuestion<'_>>, CommandError> {
+    fn parse(words: &[Vec<u8>]) -> Result<Option<PendingFilter<'_>>, CommandError> {
         let (least_idle, words) = match words {
             [] => return Ok(None),
             [idle, least, rest @ ..] if idle.eq_ignore_ascii_case(b"idle") => {
@@ -34,7 +34,7 @@ impl PendingQuestion<'_> {
         };
         let count = usize::try_from(integer(count)?).unwrap_or(0);
         let (from, to) = (bound(start, false)?, bound(end, true)?);
-        Ok(Some(PendingQuestion { least_idle, from, to, count, consumer }))
+        Ok(Some(PendingFilter { min_idle: least_idle, from, to, count, consumer }))
     }
 }
 
@@ -51,29 +51,29 @@ fn summary(group: &StreamGroup) -> Reply {
     });
     Reply::Array(vec![
         Reply::Int(group.pending.len() as i64),
-        shown_id(*first),
-        shown_id(*last),
+        id_reply(*first),
+        id_reply(*last),
         Reply::Array(counts.collect()),
     ])
 }
 
 /// Implements `XPENDING key group [[IDLE min-idle-time] start end count [consumer]]`.
 pub fn xpending(db: &mut Db<'_>) -> CommandResult {
-    let question = PendingQuestion::parse(&db.args[3..])?;
-    let (key, name, now) = (db.key(1), db.word(2), db.now);
+    let filter = PendingFilter::parse(&db.args[3..])?;
+    let (key, name, now) = (db.key(1), db.arg(2), db.now);
     let group = read(db, key)?.and_then(|stream| stream.groups.get(name));
     let group = group.ok_or_else(|| no_key_or_group(name, key.bytes))?;
-    let Some(question) = question else { return Ok(summary(group)) };
-    if question.from > question.to {
+    let Some(filter) = filter else { return Ok(summary(group)) };
+    if filter.from > filter.to {
         return Ok(Reply::Array(Vec::new()));
     }
-    let items = group.pending.range(question.from..=question.to).filter(|(_, item)| {
-        (now - item.delivered).0 >= question.least_idle
-            && question.consumer.is_none_or(|consumer| item.consumer == consumer)
+    let items = group.pending.range(filter.from..=filter.to).filter(|(_, item)| {
+        (now - item.delivered).0 >= filter.min_idle
+            && filter.consumer.is_none_or(|consumer| item.consumer == consumer)
     });
-    let shown = items.take(question.count).map(|(id, item)| {
+    let shown = items.take(filter.count).map(|(id, item)| {
         Reply::Array(vec![
-            shown_id(*id),
+            id_reply(*id),
             Reply::bulk(&item.consumer),
             Reply::Int((now - item.delivered).0.max(0)),
             Reply::Int(item.deliveries as i64),

@@ -1,11 +1,11 @@
 //! XREAD and XREADGROUP.
 
 use crate::commands::blocking::{
-    BlockingOutcome, BlockingResult, GroupReader, KeyWait, Reading, deadline_in_millis,
+    BlockingOutcome, BlockingResult, GroupReader, KeyWait, StreamReadRequest, deadline_in_millis,
 };
 use crate::commands::error::{integer, text};
-use crate::commands::stream::deliver::{GroupRead, tell};
-use crate::commands::stream::{id, read, shown};
+use crate::commands::stream::deliver::{GroupRead, propagate_all};
+use crate::commands::stream::{id, read, entry_reply};
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::Value;
 use crate::keys::stream::{Stream, StreamId};
@@ -22,12 +22,12 @@ const PLUS_IS_LAST_ID: Since = Since::VALKEY;
 /// The parsed arguments of XREAD or XREADGROUP.
 struct StreamRead {
     blocks: bool,
-    reading: Reading,
+    reading: StreamReadRequest,
 }
 
 /// Implements `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key …] id [id …]`.
 pub fn xread(db: &mut Db<'_>) -> BlockingResult {
-    let StreamRead { blocks, reading } = question(db)?;
+    let StreamRead { blocks, reading } = parse_args(db)?;
     let mut found = Vec::new();
     for (at, key) in reading.keys.iter().enumerate() {
         if let Some(Value::Stream(stream)) = db.read(key) {
@@ -39,25 +39,25 @@ pub fn xread(db: &mut Db<'_>) -> BlockingResult {
 
 /// Implements XREADGROUP.
 pub fn xreadgroup(db: &mut Db<'_>) -> BlockingResult {
-    let StreamRead { blocks, reading } = question(db)?;
+    let StreamRead { blocks, reading } = parse_args(db)?;
     let (now, release) = (db.now, db.release);
     reserve_deliveries(db, &reading)?;
-    let (mut found, mut all_told) = (Vec::new(), Vec::new());
+    let (mut found, mut all_propagated) = (Vec::new(), Vec::new());
     for (at, key) in reading.keys.iter().enumerate() {
         let Some(Value::Stream(stream)) = db.write(key) else { continue };
-        let Some(question) = of_group(&reading, at, now, release) else { continue };
-        let (items, told) = question.answer(stream);
+        let Some(group_read) = of_group(&reading, at, now, release) else { continue };
+        let (items, propagated) = group_read.execute(stream);
         found.extend(items.map(|items| of_key(key, items)));
-        if !told.is_empty() {
-            db.server.touch(key, told.len());
-            all_told.extend(told);
+        if !propagated.is_empty() {
+            db.server.touch(key, propagated.len());
+            all_propagated.extend(propagated);
         }
     }
-    tell(db, all_told);
+    propagate_all(db, all_propagated);
     Ok(reply_or_block(db, found, blocks.then_some(reading)))
 }
 
-fn question(db: &mut Db<'_>) -> Result<StreamRead, CommandError> {
+fn parse_args(db: &mut Db<'_>) -> Result<StreamRead, CommandError> {
     let is_group = db.name == "xreadgroup";
     let (mut until, mut blocks, mut count, mut at) = (None, false, usize::MAX, 1);
     let mut group: Option<GroupReader> = None;
@@ -65,13 +65,13 @@ fn question(db: &mut Db<'_>) -> Result<StreamRead, CommandError> {
     let words = db.args.len();
     while at < words && !(db.is(at, "streams") && at + 1 < words) {
         if db.is(at, "block") && at + 1 < words {
-            (until, blocks) = (deadline_in_millis(db.word(at + 1), db.now)?, true);
+            (until, blocks) = (deadline_in_millis(db.arg(at + 1), db.now)?, true);
         } else if db.is(at, "count") && at + 1 < words {
-            let limit = usize::try_from(integer(db.word(at + 1))?).unwrap_or(0);
+            let limit = usize::try_from(integer(db.arg(at + 1))?).unwrap_or(0);
             count = if limit == 0 { usize::MAX } else { limit };
         } else if db.is(at, "group") && at + 2 < words {
             only_for_groups(is_group, "GROUP")?;
-            let (name, consumer) = (db.word(at + 1).to_vec(), db.word(at + 2).to_vec());
+            let (name, consumer) = (db.arg(at + 1).to_vec(), db.arg(at + 2).to_vec());
             group = Some(GroupReader { group: name, consumer, no_ack: false });
             at += 1;
         } else if db.is(at, "noack") {
@@ -100,7 +100,7 @@ fn question(db: &mut Db<'_>) -> Result<StreamRead, CommandError> {
     for (key, text) in keys.iter().zip(ids) {
         after.push(start(db, key, text, group.as_deref())?);
     }
-    Ok(StreamRead { blocks, reading: Reading { until, keys: keys.to_vec(), after, count, group } })
+    Ok(StreamRead { blocks, reading: StreamReadRequest { until, keys: keys.to_vec(), after, count, group } })
 }
 
 fn only_for_groups(is_group: bool, option: &str) -> Result<(), CommandError> {
@@ -165,7 +165,7 @@ fn start(
 }
 
 /// Serves a blocked client from the stream at `key`. Returns `None` if the client has to keep waiting.
-pub fn serve(db: &mut Db<'_>, key: &[u8], reading: &Reading) -> Option<Reply> {
+pub fn serve(db: &mut Db<'_>, key: &[u8], reading: &StreamReadRequest) -> Option<Reply> {
     let at = reading.keys.iter().position(|other| other == key)?;
     let (now, release) = (db.now, db.release);
     let Some(GroupReader { group, .. }) = reading.group.as_deref() else {
@@ -178,23 +178,23 @@ pub fn serve(db: &mut Db<'_>, key: &[u8], reading: &Reading) -> Option<Reply> {
             "NOGROUP the consumer group this client was blocked on no longer exists".to_owned(),
         ));
     }
-    let (items, told) = of_group(reading, at, now, release)?.answer(stream);
+    let (items, propagated) = of_group(reading, at, now, release)?.execute(stream);
     let reply = of_key(key, items?);
     db.touch(key);
-    tell(db, told);
+    propagate_all(db, propagated);
     Some(Reply::PairedMap(reply.into()))
 }
 
-fn of_stream(stream: &Stream, key: &[u8], reading: &Reading, at: usize) -> Option<[Reply; 2]> {
+fn of_stream(stream: &Stream, key: &[u8], reading: &StreamReadRequest, at: usize) -> Option<[Reply; 2]> {
     let from = reading.after[at].next()?;
     let items: Vec<Reply> =
-        stream.range(from, StreamId::MAX).take(reading.count).map(shown).collect();
+        stream.range(from, StreamId::MAX).take(reading.count).map(entry_reply).collect();
     (!items.is_empty()).then(|| of_key(key, items))
 }
 
 /// Builds the consumer group read for the stream at index `at`.
 fn of_group<'r>(
-    reading: &'r Reading,
+    reading: &'r StreamReadRequest,
     at: usize,
     now: Millis,
     release: Release,
@@ -209,14 +209,14 @@ fn of_key(key: &[u8], items: Vec<Reply>) -> [Reply; 2] {
 }
 
 /// Reserves memory for the new entries that an XREADGROUP delivers.
-fn reserve_deliveries(db: &mut Db<'_>, reading: &Reading) -> Result<(), CommandError> {
+fn reserve_deliveries(db: &mut Db<'_>, reading: &StreamReadRequest) -> Result<(), CommandError> {
     let Some(reader) = reading.group.as_deref() else { return Ok(()) };
     for (key, _) in reading.keys.iter().zip(&reading.after).filter(|(_, id)| **id == StreamId::MAX)
     {
         let value = db.keys().get(key).map(|entry| &entry.value);
         let Some(Value::Stream(stream)) = value else { continue };
         let Some(group) = stream.groups.get(&reader.group) else { continue };
-        let entries = stream.items_behind(group.last_id).take(reading.count).count();
+        let entries = stream.entries_after(group.last_id).take(reading.count).count();
         if entries > 0 {
             db.reserve_claims(entries, [key, &reader.group, &reader.consumer])?;
         }
@@ -225,7 +225,7 @@ fn reserve_deliveries(db: &mut Db<'_>, reading: &Reading) -> Result<(), CommandE
 }
 
 /// Replies with the entries found. If there are none, a command with BLOCK waits for them.
-fn reply_or_block(db: &Db<'_>, found: Vec<[Reply; 2]>, wait: Option<Reading>) -> BlockingOutcome {
+fn reply_or_block(db: &Db<'_>, found: Vec<[Reply; 2]>, wait: Option<StreamReadRequest>) -> BlockingOutcome {
     match wait {
         _ if !found.is_empty() => BlockingOutcome::Done(Reply::PairedMap(found.into_flattened())),
         Some(reading) => db.block(KeyWait::Stream(reading), Reply::NilArray),

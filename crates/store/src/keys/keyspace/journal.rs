@@ -12,7 +12,7 @@ use crate::keys::keyspace::{Keyspace, StoredValue};
 /// recorded until the journal is started.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Journal {
-    noted: Option<BTreeMap<Vec<u8>, Option<StoredValue>>>,
+    entries: Option<BTreeMap<Vec<u8>, Option<StoredValue>>>,
     /// True if a key has changed since the last call to `take_touched`.
     touched: bool,
     /// The flush count when the journal was started.
@@ -23,15 +23,15 @@ impl Journal {
     /// Returns true if the journal is active and has no entry for `key` yet.
     #[inline]
     pub(super) fn lacks(&mut self, key: &[u8]) -> bool {
-        let Some(noted) = &self.noted else { return false };
+        let Some(noted) = &self.entries else { return false };
         self.touched = true;
         !noted.contains_key(key)
     }
 
     /// Records a key's previous value, unless it already has an entry.
     #[inline]
-    pub(super) fn note(&mut self, key: &[u8], before: Option<&StoredValue>) {
-        let Some(noted) = &mut self.noted else { return };
+    pub(super) fn record(&mut self, key: &[u8], before: Option<&StoredValue>) {
+        let Some(noted) = &mut self.entries else { return };
         self.touched = true;
         if !noted.contains_key(key) {
             noted.insert(key.to_vec(), before.cloned());
@@ -43,7 +43,7 @@ impl Keyspace {
     /// Starts a new, empty journal.
     pub fn begin_journal(&mut self) {
         self.journal =
-            Journal { noted: Some(BTreeMap::new()), touched: false, flushes: self.flushes };
+            Journal { entries: Some(BTreeMap::new()), touched: false, flushes: self.flushes };
     }
 
     /// Stops journalling and discards the entries.
@@ -60,17 +60,17 @@ impl Keyspace {
     }
 
     pub fn has_journal(&self) -> bool {
-        self.journal.noted.is_some()
+        self.journal.entries.is_some()
     }
 
     /// Returns true if the journal already has the old value of a key.
     pub fn is_journaled(&self, key: &[u8]) -> bool {
-        self.journal.noted.as_ref().is_some_and(|noted| noted.contains_key(key))
+        self.journal.entries.as_ref().is_some_and(|noted| noted.contains_key(key))
     }
 
     /// Returns true if the journal has recorded any change.
     pub fn is_changed(&self) -> bool {
-        self.journal.noted.as_ref().is_some_and(|noted| !noted.is_empty())
+        self.journal.entries.as_ref().is_some_and(|noted| !noted.is_empty())
     }
 
     /// Returns true if any key was accessed for writing since the last call.
@@ -84,7 +84,7 @@ impl Keyspace {
         if self.has_journal() {
             self.flushes = self.journal.flushes;
         }
-        for (key, before) in self.journal.noted.take().unwrap_or_default() {
+        for (key, before) in self.journal.entries.take().unwrap_or_default() {
             self.remove(&key);
             if let Some(entry) = before {
                 self.insert_entry(&key, entry);
@@ -96,7 +96,7 @@ impl Keyspace {
 
 impl Footprint for Journal {
     fn tally(&self, tally: &mut MemoryTally) {
-        for (key, before) in self.noted.iter().flatten() {
+        for (key, before) in self.entries.iter().flatten() {
             key.tally(tally);
             tally.all(before);
         }
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_change_is_taken_back_also_if_another_follows() {
+    fn rollback_undoes_any_pair_of_changes() {
         let changes: [fn(&mut Keyspace); 9] = [
             |keys| keys.insert(b"a", Value::String(b"2".to_vec())),
             |keys| keys.insert_string(b"a", b"3"),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_changed_before_the_journal_stays() {
+    fn rollback_keeps_earlier_changes() {
         let mut keys = some_keys();
         keys.begin_journal();
         keys.insert_string(b"a", b"2");

@@ -5,7 +5,7 @@
 
 mod journal;
 mod key;
-mod shelves;
+mod slot_table;
 mod slot_keys;
 
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use crate::keys::footprint::{self, Footprint, MemoryTally};
 use crate::keys::keyspace::journal::Journal;
-use crate::keys::keyspace::shelves::Shelves;
+use crate::keys::keyspace::slot_table::SlotKeyTable;
 use crate::keys::keyspace::slot_keys::SlotKeys;
 use crate::keys::library::Libraries;
 use crate::keys::position::Position;
@@ -52,7 +52,7 @@ impl StoredValue {
 /// The keys of database 0, which is the only database in cluster mode.
 #[derive(Debug, Clone, Default)]
 pub struct Keyspace {
-    shelves: Shelves,
+    table: SlotKeyTable,
     len: usize,
     deadlines: BTreeSet<(Millis, Vec<u8>)>,
     /// An index of hashes with field TTLs. Each is listed no later than its earliest field expiry,
@@ -101,29 +101,29 @@ impl Keyspace {
     #[must_use]
     pub fn get<'k>(&self, key: impl Into<Key<'k>>) -> Option<&StoredValue> {
         let key = key.into();
-        self.shelves.slot(key.slot)?.get(&key)
+        self.table.slot(key.slot)?.get(&key)
     }
 
     /// Returns a key's entry for modification. Use [`Keyspace::set_expiry`] to change its TTL.
     pub fn entry_mut<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&mut StoredValue> {
         let key = key.into();
         let has_journal = self.has_journal();
-        let keys = self.shelves.place_mut(key.slot)?.as_mut()?;
+        let keys = self.table.entry_mut(key.slot)?.as_mut()?;
         // Check that the key exists first, to avoid cloning a shared slot for nothing.
         if has_journal || Arc::strong_count(keys) > 1 {
             let before = keys.get(&key)?;
             if self.journal.lacks(&key) {
-                self.journal.note(&key, Some(before));
+                self.journal.record(&key, Some(before));
             }
         }
         Arc::make_mut(keys).get_mut(&key)
     }
 
     /// Records a key's current state in the journal before it is modified.
-    fn note(&mut self, key: Key<'_>) {
+    fn record_in_journal(&mut self, key: Key<'_>) {
         if self.journal.lacks(&key) {
             let before = self.get(key).cloned();
-            self.journal.note(&key, before.as_ref());
+            self.journal.record(&key, before.as_ref());
         }
     }
 
@@ -134,13 +134,13 @@ impl Keyspace {
     /// Sets a key's value. An existing key keeps its TTL.
     pub fn insert<'k>(&mut self, key: impl Into<Key<'k>>, value: Value) {
         let key = key.into();
-        self.note(key);
+        self.record_in_journal(key);
         if let Value::Hash(hash) = &value
-            && let Some(first) = hash.mortal_fields().map(|(_, deadline)| deadline).min()
+            && let Some(first) = hash.expiring_fields().map(|(_, deadline)| deadline).min()
         {
             self.field_deadlines.insert((first, key.to_vec()));
         }
-        let keys = self.shelves.slot_or_new(key.slot);
+        let keys = self.table.slot_or_new(key.slot);
         match keys.get_mut(&key) {
             Some(entry) => {
                 entry.value = value;
@@ -187,7 +187,7 @@ impl Keyspace {
     pub fn loaded(&self) -> Keyspace {
         let mut keys = self.replayed();
         let is_raw = |keys: &&mut Arc<SlotKeys>| keys.iter().any(|(_, entry)| entry.raw);
-        for keys in keys.shelves.occupied_mut().filter(is_raw) {
+        for keys in keys.table.occupied_mut().filter(is_raw) {
             Arc::make_mut(keys).values_mut().for_each(|entry| entry.raw = false);
         }
         keys
@@ -221,14 +221,14 @@ impl Keyspace {
 
     pub fn remove<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<StoredValue> {
         let key = key.into();
-        self.shelves.slot(key.slot)?.get(&key)?;
-        let place = self.shelves.place_mut(key.slot)?;
-        let keys = Arc::make_mut(place.as_mut()?);
+        self.table.slot(key.slot)?.get(&key)?;
+        let cell = self.table.entry_mut(key.slot)?;
+        let keys = Arc::make_mut(cell.as_mut()?);
         let entry = keys.remove(&key)?;
         if keys.len() == 0 {
-            *place = None;
+            *cell = None;
         }
-        self.journal.note(&key, Some(&entry));
+        self.journal.record(&key, Some(&entry));
         self.len -= 1;
         if let Some(deadline) = entry.expires {
             self.drop_deadline(deadline, key.to_vec());
@@ -261,7 +261,7 @@ impl Keyspace {
     pub fn clear(&mut self) -> usize {
         let before = self.len;
         let mut journal = std::mem::take(&mut self.journal);
-        self.iter().for_each(|(key, entry)| journal.note(key, Some(entry)));
+        self.iter().for_each(|(key, entry)| journal.record(key, Some(entry)));
         let (copied_in, flushes) = (self.copied_in, self.flushes + 1);
         let libraries = std::mem::take(&mut self.libraries);
         *self = Keyspace { journal, copied_in, flushes, libraries, ..Keyspace::default() };
@@ -270,40 +270,40 @@ impl Keyspace {
 
     /// Iterates over all keys in slot order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &StoredValue)> {
-        self.shelves.occupied().flat_map(|(_, keys)| keys.iter())
+        self.table.occupied().flat_map(|(_, keys)| keys.iter())
     }
 
     /// Iterates over the non-empty slots in ascending order.
     pub fn slots(&self) -> impl Iterator<Item = Slot> {
-        self.shelves.occupied().map(|(slot, _)| slot)
+        self.table.occupied().map(|(slot, _)| slot)
     }
 
     /// Adds a hash to the field expiry index. Call this after setting a field's TTL.
     pub fn note_field_deadline<'k>(&mut self, key: impl Into<Key<'k>>) {
         let key = key.into();
         let Some(StoredValue { value: Value::Hash(hash), .. }) = self.get(key) else { return };
-        if let Some(first) = hash.mortal_fields().map(|(_, deadline)| deadline).min() {
+        if let Some(first) = hash.expiring_fields().map(|(_, deadline)| deadline).min() {
             self.field_deadlines.insert((first, key.to_vec()));
         }
     }
 
     /// Returns true if any hash may have expired fields.
     #[inline]
-    pub fn has_dead_fields(&self, now: Millis) -> bool {
+    pub fn has_expired_fields(&self, now: Millis) -> bool {
         self.field_deadlines.first().is_some_and(|(first, _)| *first < now)
     }
 
     /// Pops the next hash from the field expiry index and returns its expired fields. The caller
     /// must [re-index](Keyspace::note_field_deadline) the hash afterwards.
-    pub fn take_dead_fields(&mut self, now: Millis) -> Option<(Vec<u8>, Vec<Vec<u8>>)> {
-        if !self.has_dead_fields(now) {
+    pub fn take_expired_fields(&mut self, now: Millis) -> Option<(Vec<u8>, Vec<Vec<u8>>)> {
+        if !self.has_expired_fields(now) {
             return None;
         }
         let (_, key) = self.field_deadlines.pop_first()?;
         let fields = match self.get(&key).map(|entry| &entry.value) {
             Some(Value::Hash(hash)) => {
-                let dead = hash.mortal_fields().filter(|(_, deadline)| *deadline < now);
-                dead.map(|(field, _)| field.to_vec()).collect()
+                let expired = hash.expiring_fields().filter(|(_, deadline)| *deadline < now);
+                expired.map(|(field, _)| field.to_vec()).collect()
             }
             _ => Vec::new(),
         };
@@ -315,7 +315,7 @@ impl Keyspace {
         let keys: BTreeSet<&[u8]> =
             self.field_deadlines.iter().map(|(_, key)| key.as_slice()).collect();
         let has_deadlines = |key: &&[u8]| match self.get(*key).map(|entry| &entry.value) {
-            Some(Value::Hash(hash)) => hash.mortal_fields().next().is_some(),
+            Some(Value::Hash(hash)) => hash.expiring_fields().next().is_some(),
             _ => false,
         };
         keys.into_iter().filter(has_deadlines).count()
@@ -346,21 +346,21 @@ impl Keyspace {
 
     /// Iterates over the keys of a slot in byte order (§9.14).
     pub fn keys_in_slot(&self, slot: Slot) -> impl Iterator<Item = &[u8]> {
-        self.shelves.slot(slot).into_iter().flat_map(SlotKeys::iter).map(|(key, _)| key)
+        self.table.slot(slot).into_iter().flat_map(SlotKeys::iter).map(|(key, _)| key)
     }
 
     /// Returns the number of keys in a slot (§9.13).
     #[must_use]
     pub fn count_in_slot(&self, slot: Slot) -> usize {
-        self.shelves.slot(slot).map_or(0, SlotKeys::len)
+        self.table.slot(slot).map_or(0, SlotKeys::len)
     }
 
     /// Deletes all keys in a slot and returns their number (§5.8.6).
     pub fn delete_slot(&mut self, slot: Slot) -> usize {
-        let Some(keys) = self.shelves.place_mut(slot).and_then(Option::take) else { return 0 };
+        let Some(keys) = self.table.entry_mut(slot).and_then(Option::take) else { return 0 };
         self.len -= keys.len();
         for (key, entry) in keys.iter() {
-            self.journal.note(key, Some(entry));
+            self.journal.record(key, Some(entry));
             if let Some(deadline) = entry.expires {
                 self.drop_deadline(deadline, key.to_vec());
             }
@@ -457,7 +457,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_stays_as_it_is_when_the_original_changes() {
+    fn clone_is_unaffected_by_later_writes() {
         let mut keys = Keyspace::default();
         keys.insert_string(b"{t}a", b"1");
         keys.insert_string(b"{t}b", b"1");

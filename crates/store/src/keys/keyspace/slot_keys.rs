@@ -25,7 +25,7 @@ impl Default for SlotKeys {
 
 /// Binary-searches for `key`, with a fast path for a slot with a single key.
 #[inline]
-fn place(keys: &[(KeyBytes, StoredValue)], key: &[u8]) -> Result<usize, usize> {
+fn search(keys: &[(KeyBytes, StoredValue)], key: &[u8]) -> Result<usize, usize> {
     match keys {
         [(only, _)] if **only == *key => Ok(0),
         _ => keys.binary_search_by(|(other, _)| (**other).cmp(key)),
@@ -43,7 +43,7 @@ impl SlotKeys {
     #[inline]
     pub(super) fn get(&self, key: &[u8]) -> Option<&StoredValue> {
         match self {
-            SlotKeys::Few(keys) => place(keys, key).ok().map(|at| &keys[at].1),
+            SlotKeys::Few(keys) => search(keys, key).ok().map(|at| &keys[at].1),
             SlotKeys::Many(keys) => keys.get(key),
         }
     }
@@ -51,7 +51,7 @@ impl SlotKeys {
     #[inline]
     pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut StoredValue> {
         match self {
-            SlotKeys::Few(keys) => place(keys, key).ok().map(|at| &mut keys[at].1),
+            SlotKeys::Few(keys) => search(keys, key).ok().map(|at| &mut keys[at].1),
             SlotKeys::Many(keys) => keys.get_mut(key),
         }
     }
@@ -65,7 +65,7 @@ impl SlotKeys {
         }
         match self {
             SlotKeys::Few(keys) => {
-                let at = place(keys, key).unwrap_or_else(|at| at);
+                let at = search(keys, key).unwrap_or_else(|at| at);
                 keys.insert(at, (key.into(), entry));
             }
             SlotKeys::Many(keys) => {
@@ -76,7 +76,7 @@ impl SlotKeys {
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<StoredValue> {
         match self {
-            SlotKeys::Few(keys) => place(keys, key).ok().map(|at| keys.remove(at).1),
+            SlotKeys::Few(keys) => search(keys, key).ok().map(|at| keys.remove(at).1),
             SlotKeys::Many(keys) => keys.remove(key),
         }
     }
@@ -121,8 +121,8 @@ mod tests {
             for (puts, key, value) in steps {
                 if !puts {
                     prop_assert_eq!(keys.remove(&key), model.remove(&key));
-                } else if let Some(there) = keys.get_mut(&key) {
-                    *there = entry(value);
+                } else if let Some(existing) = keys.get_mut(&key) {
+                    *existing = entry(value);
                     model.insert(key, entry(value));
                 } else {
                     keys.insert(&key, entry(value));

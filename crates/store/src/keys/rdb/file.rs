@@ -8,8 +8,8 @@ use crate::keys::keyspace::Keyspace;
 use crate::rules::Version;
 
 /// RDB opcodes.
-mod mark {
-    pub(super) const FACT: u8 = 0xfa;
+mod opcode {
+    pub(super) const AUX: u8 = 0xfa;
     pub(super) const SIZES: u8 = 0xfb;
     pub(super) const EXPIRY: u8 = 0xfc;
     pub(super) const DATABASE: u8 = 0xfe;
@@ -20,30 +20,30 @@ mod mark {
 #[must_use]
 pub fn file(keys: &Keyspace) -> Vec<u8> {
     let mut out = format!("REDIS{VERSION:04}").into_bytes();
-    let mut fact = |name: &str, said: &str| {
-        out.push(mark::FACT);
+    let mut aux = |name: &str, content: &str| {
+        out.push(opcode::AUX);
         string(&mut out, name.as_bytes());
-        string(&mut out, said.as_bytes());
+        string(&mut out, content.as_bytes());
     };
-    fact("redis-ver", &Version::default().to_string());
-    fact("redis-bits", "64");
-    fact("ctime", &keys.saved_at.unwrap_or_default().to_string());
-    fact("used-mem", &MEMORY_WHEN_CREATED.to_string());
+    aux("redis-ver", &Version::default().to_string());
+    aux("redis-bits", "64");
+    aux("ctime", &keys.saved_at.unwrap_or_default().to_string());
+    aux("used-mem", &MEMORY_WHEN_CREATED.to_string());
     if let Some(position) = keys.position {
-        fact("repl-stream-db", "0");
-        fact("repl-id", &position.id.to_string());
-        fact("repl-offset", &position.offset.to_string());
+        aux("repl-stream-db", "0");
+        aux("repl-id", &position.id.to_string());
+        aux("repl-offset", &position.offset.to_string());
     }
-    fact("aof-preamble", "0");
+    aux("aof-preamble", "0");
     write_libraries(keys.libraries.0.values().map(|library| &*library.code), &mut out);
     if !keys.is_empty() {
-        out.extend([mark::DATABASE, 0, mark::SIZES]);
+        out.extend([opcode::DATABASE, 0, opcode::SIZES]);
         length(&mut out, keys.len());
         length(&mut out, keys.expiring());
     }
     for (key, entry) in keys.iter() {
         if let Some(deadline) = entry.expires {
-            out.push(mark::EXPIRY);
+            out.push(opcode::EXPIRY);
             out.extend(deadline.0.to_le_bytes());
         }
         let value = value(&entry.value);
@@ -51,7 +51,7 @@ pub fn file(keys: &Keyspace) -> Vec<u8> {
         string(&mut out, key);
         out.extend_from_slice(&value[1..]);
     }
-    out.push(mark::END);
+    out.push(opcode::END);
     let checksum = CHECKSUM.checksum(&out);
     out.extend(checksum.to_le_bytes());
     out

@@ -2,7 +2,7 @@
 //! sources.
 
 use super::write::string;
-use super::{CHECKSUM, Unreadable, decode};
+use super::{CHECKSUM, RestoreError, decode};
 
 /// The opcode that precedes each library.
 const LIBRARY: u8 = 0xf5;
@@ -31,8 +31,8 @@ pub(super) fn write_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>, out: &m
 /// # Errors
 /// Fails if the payload is newer than `version`, is corrupt or contains anything other than
 /// libraries.
-pub fn restore_libraries(bytes: &[u8], version: u16) -> Result<Vec<Vec<u8>>, Unreadable> {
-    restore_libraries_within(bytes, version, u64::MAX).unwrap_or(Err(Unreadable::Value))
+pub fn restore_libraries(bytes: &[u8], version: u16) -> Result<Vec<Vec<u8>>, RestoreError> {
+    restore_libraries_within(bytes, version, u64::MAX).unwrap_or(Err(RestoreError::Value))
 }
 
 /// Like [`restore_libraries`], but returns `None` as soon as the sources exceed `limit` bytes.
@@ -40,7 +40,7 @@ pub fn restore_libraries_within(
     bytes: &[u8],
     version: u16,
     limit: u64,
-) -> Option<Result<Vec<Vec<u8>>, Unreadable>> {
+) -> Option<Result<Vec<Vec<u8>>, RestoreError>> {
     decode(bytes, version, limit, |reader| {
         let mut codes = Vec::new();
         while let Some([kind]) = reader.array() {
@@ -56,12 +56,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_dumped_can_be_restored() {
+    fn libraries_round_trip() {
         let codes = [b"#!lua name=a\n".repeat(20), b"#!lua name=b\n".to_vec(), b"12".to_vec()];
         let bytes = dump_libraries(codes.iter().map(Vec::as_slice), 10);
         assert_eq!(restore_libraries(&bytes, 11), Ok(codes.to_vec()));
-        assert_eq!(restore_libraries(&bytes, 9), Err(Unreadable::Footer), "the payload version is too new");
-        assert_eq!(restore_libraries(&bytes[1..], 11), Err(Unreadable::Footer));
+        assert_eq!(restore_libraries(&bytes, 9), Err(RestoreError::Footer), "the payload version is too new");
+        assert_eq!(restore_libraries(&bytes[1..], 11), Err(RestoreError::Footer));
         assert_eq!(restore_libraries(&dump_libraries([].into_iter(), 10), 10), Ok(Vec::new()));
     }
 }

@@ -40,7 +40,7 @@ mod tests {
     }
 
     #[test]
-    fn what_points_before_the_beginning_or_is_cut_off_is_refused() {
+    fn invalid_or_truncated_input_is_rejected() {
         assert_eq!(unpack(b"\x00a\x20\x05", 4), None);
         assert_eq!(unpack(b"\x05abc", 6), None);
         assert_eq!(unpack(b"\x00a", 2), None);

@@ -50,7 +50,7 @@ mod kind {
 
 /// The reason a payload cannot be restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unreadable {
+pub enum RestoreError {
     /// The RDB version is too new or the checksum is wrong.
     Footer,
     /// The value is malformed or has an unsupported type.
@@ -71,12 +71,12 @@ pub fn dump(value: &Value) -> Vec<u8> {
 ///
 /// # Errors
 /// Fails if the version is too new, the checksum is wrong or the value is malformed.
-pub fn restore(bytes: &[u8]) -> Result<Value, Unreadable> {
-    restore_within(bytes, u64::MAX).unwrap_or(Err(Unreadable::Value))
+pub fn restore(bytes: &[u8]) -> Result<Value, RestoreError> {
+    restore_within(bytes, u64::MAX).unwrap_or(Err(RestoreError::Value))
 }
 
 /// Like [`restore`], but returns `None` as soon as the value turns out to need more than `limit` bytes.
-pub fn restore_within(bytes: &[u8], limit: u64) -> Option<Result<Value, Unreadable>> {
+pub fn restore_within(bytes: &[u8], limit: u64) -> Option<Result<Value, RestoreError>> {
     decode(bytes, VERSION, limit, read::value)
 }
 
@@ -86,25 +86,25 @@ fn decode<T>(
     newest: u16,
     limit: u64,
     read: impl FnOnce(&mut read::RdbReader<'_>) -> Option<T>,
-) -> Option<Result<T, Unreadable>> {
+) -> Option<Result<T, RestoreError>> {
     let mut reader = match split_footer(bytes, newest) {
         Ok(body) => read::RdbReader::new(body, limit),
         Err(unreadable) => return Some(Err(unreadable)),
     };
-    let decoded = read(&mut reader).ok_or(Unreadable::Value);
+    let decoded = read(&mut reader).ok_or(RestoreError::Value);
     (!reader.is_over_limit()).then_some(decoded)
 }
 
 /// Verifies the checksum and that the version is at most `newest`, and returns the payload without
 /// its footer.
-fn split_footer(bytes: &[u8], newest: u16) -> Result<&[u8], Unreadable> {
-    let body = bytes.len().checked_sub(FOOTER_BYTES).ok_or(Unreadable::Footer)?;
+fn split_footer(bytes: &[u8], newest: u16) -> Result<&[u8], RestoreError> {
+    let body = bytes.len().checked_sub(FOOTER_BYTES).ok_or(RestoreError::Footer)?;
     let (body, footer) = bytes.split_at(body);
     let (version, checksum) = footer.split_at(2);
     let version = u16::from_le_bytes([version[0], version[1]]);
     let expected = CHECKSUM.checksum(&bytes[..body.len() + 2]).to_le_bytes();
     if version > newest || checksum != expected {
-        return Err(Unreadable::Footer);
+        return Err(RestoreError::Footer);
     }
     Ok(body)
 }
@@ -201,7 +201,7 @@ mod tests {
     fn add_group(stream: &mut Stream) {
         let mut group = StreamGroup { last_id: stream.last_id, ..StreamGroup::default() };
         for consumer in [b"busy", b"idle"] {
-            group.see(consumer, Millis(5));
+            group.touch_consumer(consumer, Millis(5));
         }
         for item in stream.iter() {
             let pending =
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_become_small_is_small_when_it_is_read() {
+    fn restore_picks_compact_encodings() {
         let mut set = Set::default();
         let mut hash = Hash::default();
         for word in [&[b'x'; 100][..], b"1", b"2"] {
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_of_groups_are_dumped_with_their_times_and_numbers() {
+    fn consumer_groups_survive_dump() {
         let mut stream = Stream::default();
         stream.add(StreamId { ms: 1, seq: 2 }, vec![b"field".to_vec(), b"value".to_vec()]);
         add_group(&mut stream);
@@ -244,12 +244,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_dumped_can_be_restored(value in value()) {
+        fn dump_round_trips(value in value()) {
             prop_assert_eq!(restore(&dump(&value)), Ok(value));
         }
 
         #[test]
-        fn a_value_is_as_long_as_it_is_said_to_be(
+        fn computed_size_matches_encoding(
             value in value(),
             elements in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..40),
         ) {
@@ -260,15 +260,15 @@ mod tests {
         }
 
         #[test]
-        fn no_damage_goes_unnoticed(value in value(), at in any::<usize>(), flip in 1..=255_u8) {
+        fn corruption_fails_the_checksum(value in value(), at in any::<usize>(), flip in 1..=255_u8) {
             let mut bytes = dump(&value);
             let at = at % bytes.len();
             bytes[at] ^= flip;
-            prop_assert_eq!(restore(&bytes), Err(Unreadable::Footer));
+            prop_assert_eq!(restore(&bytes), Err(RestoreError::Footer));
         }
 
         #[test]
-        fn nonsense_is_refused_not_believed(body in prop::collection::vec(any::<u8>(), 0..60)) {
+        fn reading_garbage_never_panics(body in prop::collection::vec(any::<u8>(), 0..60)) {
             // The result does not matter, as long as reading does not panic.
             let _ = read::value(&mut read::RdbReader::new(&body, u64::MAX));
         }

@@ -114,31 +114,31 @@ enum Length {
 pub(super) struct RdbReader<'a> {
     rest: &'a [u8],
     /// The remaining memory budget for decoded data, or `None` once it is exceeded.
-    room: Option<u64>,
+    budget: Option<u64>,
 }
 
 impl<'a> RdbReader<'a> {
     pub(super) fn new(rest: &'a [u8], limit: u64) -> RdbReader<'a> {
-        RdbReader { rest, room: Some(limit) }
+        RdbReader { rest, budget: Some(limit) }
     }
 
     pub(super) fn is_over_limit(&self) -> bool {
-        self.room.is_none()
+        self.budget.is_none()
     }
 
     /// Accounts for decoded data before it is allocated.
     pub(super) fn allocate(&mut self, bytes: u64) -> Option<()> {
-        self.room = self.room?.checked_sub(bytes);
-        self.room.map(drop)
+        self.budget = self.budget?.checked_sub(bytes);
+        self.budget.map(drop)
     }
 
     /// Reads a ziplist, listpack or intset, and checks that its worst-case expansion (one element
     /// per two bytes) fits the budget.
     pub(super) fn packed(&mut self) -> Option<Vec<u8>> {
-        let room = self.room;
+        let room = self.budget;
         let packed = self.string()?;
         self.allocate(packed.len() as u64 / 2 * ELEMENT_BYTES)?;
-        self.room = room;
+        self.budget = room;
         Some(packed)
     }
 

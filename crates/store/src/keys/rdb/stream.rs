@@ -5,7 +5,7 @@ use super::read::RdbReader;
 use super::write::{length, string};
 use crate::keys::footprint::Footprint;
 use crate::keys::rdb::listpack;
-use crate::keys::stream::{Item, Stream, StreamId, StreamNode};
+use crate::keys::stream::{StreamEntry, Stream, StreamId, StreamNode};
 use crate::keys::stream_group::{PendingItem, StreamConsumer, StreamGroup};
 use crate::text::number;
 use crate::time::Millis;
@@ -13,12 +13,12 @@ use crate::time::Millis;
 const DELETED: i64 = 1;
 const SAME_FIELDS: i64 = 2;
 
-fn fields(item: &Item) -> impl Iterator<Item = &Vec<u8>> {
+fn fields(item: &StreamEntry) -> impl Iterator<Item = &Vec<u8>> {
     item.words.iter().step_by(2)
 }
 
 /// Returns the encoded size of an entry in a node with the given master entry.
-pub(crate) fn item_bytes(master: &Item, item: &Item) -> usize {
+pub(crate) fn item_bytes(master: &StreamEntry, item: &StreamEntry) -> usize {
     let mut alone = listpack::ListpackWriter::default();
     let empty = alone.bytes();
     write_item(&mut alone, master, item);
@@ -26,13 +26,13 @@ pub(crate) fn item_bytes(master: &Item, item: &Item) -> usize {
 }
 
 /// Returns the size of a new node that contains only `item`.
-pub(crate) fn node_bytes(item: &Item) -> usize {
+pub(crate) fn node_bytes(item: &StreamEntry) -> usize {
     written(item, std::iter::once(item), 1).bytes()
 }
 
 fn written<'a>(
-    master: &Item,
-    items: impl Iterator<Item = &'a Item>,
+    master: &StreamEntry,
+    items: impl Iterator<Item = &'a StreamEntry>,
     count: usize,
 ) -> listpack::ListpackWriter {
     let mut out = listpack::ListpackWriter::default();
@@ -45,7 +45,7 @@ fn written<'a>(
     out
 }
 
-fn write_item(out: &mut listpack::ListpackWriter, master: &Item, item: &Item) {
+fn write_item(out: &mut listpack::ListpackWriter, master: &StreamEntry, item: &StreamEntry) {
     let same = fields(item).eq(fields(master));
     let pairs = (item.words.len() / 2) as i64;
     out.number(if same { SAME_FIELDS } else { 0 });
@@ -154,7 +154,7 @@ fn read_group(reader: &mut RdbReader<'_>) -> Option<StreamGroup> {
 }
 
 /// Reads a node's live entries, and returns them with the entry count including deleted ones.
-fn read_node(reader: &mut RdbReader<'_>, key: &[u8], bytes: &[u8]) -> Option<(Vec<Item>, usize)> {
+fn read_node(reader: &mut RdbReader<'_>, key: &[u8], bytes: &[u8]) -> Option<(Vec<StreamEntry>, usize)> {
     let master = StreamId::of_bytes(key)?;
     let mut elements = listpack::read(bytes)?.into_iter();
     let count = integer_of(&mut elements)?.checked_add(integer_of(&mut elements)?)?;
@@ -179,7 +179,7 @@ fn read_node(reader: &mut RdbReader<'_>, key: &[u8], bytes: &[u8]) -> Option<(Ve
         // Entries that share their field names expand quadratically.
         reader.allocate(all.footprint())?;
         if flags & DELETED == 0 {
-            items.push(Item { id, words: all });
+            items.push(StreamEntry { id, words: all });
         }
     }
     elements.next().is_none().then_some((items, count))
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_full_with_a_hundred_items_or_four_thousand_bytes() {
+    fn nodes_split_at_100_entries_or_4_kb() {
         for (count, value, expected) in [
             (100, &b"1"[..], vec![100]),
             (101, b"1", vec![100, 1]),

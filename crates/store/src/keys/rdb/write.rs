@@ -73,7 +73,7 @@ fn write_sorted_set(out: &mut Vec<u8>, set: &SortedSet) {
 
 fn write_hash(out: &mut Vec<u8>, hash: &Hash) {
     let words = hash.fields.iter().flat_map(|(field, value)| [field, value]);
-    if let Some(first) = hash.mortal_fields().map(|(_, deadline)| deadline).min() {
+    if let Some(first) = hash.expiring_fields().map(|(_, deadline)| deadline).min() {
         out.push(kind::HASH_WITH_DEADLINES);
         out.extend(first.0.to_le_bytes());
         length(out, hash.fields.len());
@@ -97,9 +97,9 @@ fn write_hash(out: &mut Vec<u8>, hash: &Hash) {
 /// Splits a list into ziplist nodes, filling them from the head.
 fn quicklist<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8>> {
     let mut nodes: Vec<Vec<&Vec<u8>>> = Vec::new();
-    let mut room = Room::default();
+    let mut fill = NodeFill::default();
     for element in elements {
-        let fits = room.takes(ziplist::content_bytes(element));
+        let fits = fill.takes(ziplist::content_bytes(element));
         match nodes.last_mut().filter(|_| fits) {
             Some(node) => node.push(element),
             None => nodes.push(vec![element]),
@@ -110,17 +110,17 @@ fn quicklist<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8>> {
 
 /// Returns the encoded size of a quicklist without building it.
 fn quicklist_bytes<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> u64 {
-    let (mut room, mut full, mut count) = (Room::default(), 0, 0);
+    let (mut fill, mut full, mut count) = (NodeFill::default(), 0, 0);
     let (mut size, mut previous) = (0, 0);
     let bytes = |size: usize| length_bytes(size) + size as u64;
     for element in elements {
         let content = ziplist::content_bytes(element);
-        if !room.takes(content) {
+        if !fill.takes(content) {
             full += if count > 0 { bytes(size) } else { 0 };
             (size, previous) = (ziplist::FRAME_BYTES, 0);
             count += 1;
         }
-        previous = ziplist::link_bytes(previous) + content;
+        previous = ziplist::prevlen_bytes(previous) + content;
         size += previous;
     }
     length_bytes(count) + full + if count > 0 { bytes(size) } else { 0 }
@@ -128,15 +128,15 @@ fn quicklist_bytes<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> u64 {
 
 /// The estimated size of the quicklist node being filled.
 #[derive(Default)]
-struct Room {
+struct NodeFill {
     used: Option<usize>,
 }
 
-impl Room {
+impl NodeFill {
     /// Adds an element. Returns true if it fits in the current node, or false if it starts a new
     /// one.
     fn takes(&mut self, content: usize) -> bool {
-        let more = content + ziplist::link_bytes(content);
+        let more = content + ziplist::prevlen_bytes(content);
         let fits = self.used.is_some_and(|used| used + more <= QUICKLIST_NODE_BYTES);
         let used = self.used.filter(|_| fits).unwrap_or(ziplist::FRAME_BYTES);
         self.used = Some(used + more);
@@ -223,7 +223,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_string_is_as_long_as_it_is_said_to_be(
+        fn string_bytes_matches_encoding(
             bytes in prop::collection::vec(any::<u8>(), 0..20_000),
             number in any::<i64>(),
             shift in 0..64_u32,
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_take_as_many_bytes_as_they_are_said_to() {
+    fn length_bytes_matches_encoding() {
         for bits in 0..33 {
             for number in [(1_usize << bits) - 1, 1 << bits] {
                 let mut out = Vec::new();

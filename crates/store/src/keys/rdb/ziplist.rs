@@ -49,7 +49,7 @@ pub(super) fn content_bytes(entry: &[u8]) -> usize {
 }
 
 /// Returns the size of the `prevlen` field for a previous entry of this length.
-pub(super) const fn link_bytes(previous: usize) -> usize {
+pub(super) const fn prevlen_bytes(previous: usize) -> usize {
     if previous < 254 { 1 } else { 5 }
 }
 

@@ -23,7 +23,7 @@ pub(super) fn decode(lua: &Lua, text: &[u8], depth_max: i64) -> Result<Value> {
 #[derive(Debug, Clone, PartialEq)]
 enum JsonToken {
     /// One of the punctuation characters `{}[]:,`.
-    Sign(u8),
+    Punct(u8),
     Text(Vec<u8>),
     Number(f64),
     Boolean(bool),
@@ -33,18 +33,18 @@ enum JsonToken {
 }
 
 /// A token and its byte offset.
-type JsonPlace = (usize, JsonToken);
+type SpannedToken = (usize, JsonToken);
 
 impl JsonToken {
     /// Returns the token's name in `cjson` error messages.
     fn name(&self) -> &'static str {
         match self {
-            JsonToken::Sign(b'{') => "T_OBJ_BEGIN",
-            JsonToken::Sign(b'}') => "T_OBJ_END",
-            JsonToken::Sign(b'[') => "T_ARR_BEGIN",
-            JsonToken::Sign(b']') => "T_ARR_END",
-            JsonToken::Sign(b':') => "T_COLON",
-            JsonToken::Sign(_) => "T_COMMA",
+            JsonToken::Punct(b'{') => "T_OBJ_BEGIN",
+            JsonToken::Punct(b'}') => "T_OBJ_END",
+            JsonToken::Punct(b'[') => "T_ARR_BEGIN",
+            JsonToken::Punct(b']') => "T_ARR_END",
+            JsonToken::Punct(b':') => "T_COLON",
+            JsonToken::Punct(_) => "T_COMMA",
             JsonToken::Text(_) => "T_STRING",
             JsonToken::Number(_) => "T_NUMBER",
             JsonToken::Boolean(_) => "T_BOOLEAN",
@@ -65,7 +65,7 @@ struct JsonDecoder<'a> {
 }
 
 impl JsonDecoder<'_> {
-    fn unexpected(&self, wanted: &str, (at, found): &JsonPlace) -> mlua::Error {
+    fn unexpected(&self, wanted: &str, (at, found): &SpannedToken) -> mlua::Error {
         let found = found.name();
         refuse(self.lua, format!("Expected {wanted} but found {found} at character {}", at + 1))
     }
@@ -81,15 +81,15 @@ impl JsonDecoder<'_> {
         Err(refuse(self.lua, text))
     }
 
-    fn value(&mut self, token: JsonPlace) -> Result<Value> {
+    fn value(&mut self, token: SpannedToken) -> Result<Value> {
         self.budget.spend(VALUE_COST)?;
         match token.1 {
             JsonToken::Text(text) => Ok(Value::String(self.lua.create_string(text)?)),
             JsonToken::Number(number) => Ok(Value::Number(number)),
             JsonToken::Boolean(value) => Ok(Value::Boolean(value)),
             JsonToken::Null => Ok(Value::NULL),
-            JsonToken::Sign(b'{') => self.object(),
-            JsonToken::Sign(b'[') => self.array(),
+            JsonToken::Punct(b'{') => self.object(),
+            JsonToken::Punct(b'[') => self.array(),
             _ => Err(self.unexpected("value", &token)),
         }
     }
@@ -98,21 +98,21 @@ impl JsonDecoder<'_> {
         self.deeper()?;
         let table = self.lua.create_table()?;
         let mut token = self.token();
-        if token.1 != JsonToken::Sign(b'}') {
+        if token.1 != JsonToken::Punct(b'}') {
             loop {
                 let JsonToken::Text(name) = token.1 else {
                     return Err(self.unexpected("object key string", &token));
                 };
                 token = self.token();
-                if token.1 != JsonToken::Sign(b':') {
+                if token.1 != JsonToken::Punct(b':') {
                     return Err(self.unexpected("colon", &token));
                 }
                 token = self.token();
                 table.raw_set(self.lua.create_string(name)?, self.value(token)?)?;
                 token = self.token();
                 match token.1 {
-                    JsonToken::Sign(b'}') => break,
-                    JsonToken::Sign(b',') => token = self.token(),
+                    JsonToken::Punct(b'}') => break,
+                    JsonToken::Punct(b',') => token = self.token(),
                     _ => return Err(self.unexpected("comma or object end", &token)),
                 }
             }
@@ -125,13 +125,13 @@ impl JsonDecoder<'_> {
         self.deeper()?;
         let table = self.lua.create_table()?;
         let mut token = self.token();
-        if token.1 != JsonToken::Sign(b']') {
+        if token.1 != JsonToken::Punct(b']') {
             for at in 1.. {
                 table.raw_set(at, self.value(token)?)?;
                 token = self.token();
                 match token.1 {
-                    JsonToken::Sign(b']') => break,
-                    JsonToken::Sign(b',') => token = self.token(),
+                    JsonToken::Punct(b']') => break,
+                    JsonToken::Punct(b',') => token = self.token(),
                     _ => return Err(self.unexpected("comma or array end", &token)),
                 }
             }
@@ -140,7 +140,7 @@ impl JsonDecoder<'_> {
         Ok(Value::Table(table))
     }
 
-    fn token(&mut self) -> JsonPlace {
+    fn token(&mut self) -> SpannedToken {
         while matches!(self.text.get(self.at), Some(b' ' | b'\t' | b'\n' | b'\r')) {
             self.at += 1;
         }
@@ -160,7 +160,7 @@ impl JsonDecoder<'_> {
             None => JsonToken::End,
             Some(&sign @ (b'{' | b'}' | b'[' | b']' | b':' | b',')) => {
                 self.at += 1;
-                JsonToken::Sign(sign)
+                JsonToken::Punct(sign)
             }
             Some(b'"') => {
                 self.at += 1;
@@ -206,7 +206,7 @@ impl JsonDecoder<'_> {
             b'r' => b'\r',
             b't' => b'\t',
             b'u' => {
-                let letter = self.letter().ok_or("invalid unicode escape code")?;
+                let letter = self.unicode_escape().ok_or("invalid unicode escape code")?;
                 text.extend(letter.encode_utf8(&mut [0; 4]).bytes());
                 return Ok(());
             }
@@ -216,7 +216,7 @@ impl JsonDecoder<'_> {
     }
 
     /// Decodes a `\u` escape, which may be a surrogate pair.
-    fn letter(&mut self) -> Option<char> {
+    fn unicode_escape(&mut self) -> Option<char> {
         let high = self.four_digits()?;
         if !(0xD800..0xDC00).contains(&high) {
             return char::from_u32(high);

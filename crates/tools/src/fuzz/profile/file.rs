@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::fuzz::cause::RuleChange;
-use crate::fuzz::draw::TIMEOUT_MAX;
+use crate::fuzz::generate::TIMEOUT_MAX;
 use crate::fuzz::kind::FaultKind;
 use crate::fuzz::profile::Profile;
 use crate::fuzz::profile::settings::{self, SettingTable};
@@ -12,8 +12,8 @@ use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{Directive, Directives};
 use sim_scenario::located::Located;
 use sim_scenario::plan::{defects, versions};
-use sim_scenario::source::{Bytes, Source};
-use sim_scenario::units::{self, BadUnit, SpanRange};
+use sim_scenario::source::{ByteSpan, Source};
+use sim_scenario::units::{self, InvalidValue, SpanRange};
 use sim_scenario::{FileKind, suggest};
 use sim_store::rules::Version;
 use sim_store::time::Span;
@@ -84,11 +84,11 @@ enum CountRange {
 /// Parses a profile. `name` is the file name to show in errors.
 pub(super) fn read(name: &str, bytes: &[u8]) -> Result<Profile, Box<Rejected>> {
     let schema = schemars::schema_for!(ProfileFile).into();
-    let form = FileKind { schema: &schema, called: "the profile", if_empty: None };
-    let (file, source, mut mistakes) =
+    let form = FileKind { schema: &schema, description: "the profile", if_empty: None };
+    let (file, source, mut errors) =
         sim_scenario::tables::<ProfileFile>(name, bytes, &[], &form)?;
-    let profile = ProfileReader { source: &source, mistakes: &mut mistakes }.profile(&file);
-    if mistakes.is_empty() { Ok(profile) } else { sim_scenario::reject(source, mistakes) }
+    let profile = ProfileReader { source: &source, errors: &mut errors }.profile(&file);
+    if errors.is_empty() { Ok(profile) } else { sim_scenario::reject(source, errors) }
 }
 
 /// Serialises every field of `profile` as TOML.
@@ -122,13 +122,13 @@ pub(super) fn write(profile: &Profile) -> String {
 }
 
 /// Parses a duration between 1 ms, the resolution of Redis timers, and `longest`.
-fn up_to(longest: Span, text: &str) -> Result<Span, BadUnit> {
+fn up_to(longest: Span, text: &str) -> Result<Span, InvalidValue> {
     let span = units::duration(text)?;
     match (Span::millis(1)..=longest).contains(&span) {
         true => Ok(span),
         false => {
             let problem = format!("must be between 1ms and {}", units::human(longest));
-            Err(BadUnit { problem, hint: None })
+            Err(InvalidValue { problem, hint: None })
         }
     }
 }
@@ -136,22 +136,22 @@ fn up_to(longest: Span, text: &str) -> Result<Span, BadUnit> {
 /// Returns true if the file looks like it was written by `sim fuzz --out`. Features that such a
 /// file omits were added later and must stay disabled, so that its seeds generate the same test
 /// cases.
-fn is_whole(file: &ProfileFile) -> bool {
-    let is_weighed =
+fn is_generated(file: &ProfileFile) -> bool {
+    let has_weight =
         |kind: FaultKind| file.weights.0.iter().any(|weight| weight.name.value == kind.name());
-    file.base.is_none() && FaultKind::first().all(is_weighed)
+    file.base.is_none() && FaultKind::original().all(has_weight)
 }
 
 struct ProfileReader<'a> {
     source: &'a Source,
-    mistakes: &'a mut Vec<Diagnostic>,
+    errors: &'a mut Vec<Diagnostic>,
 }
 
 impl ProfileReader<'_> {
     fn profile(&mut self, file: &ProfileFile) -> Profile {
         let mut profile = self.base(file.base.as_ref());
-        if is_whole(file) {
-            profile.leave_out_what_is_new();
+        if is_generated(file) {
+            profile.disable_newer_features();
         }
         self.count(&mut profile.masters, file.masters.as_ref(), 1, MASTERS_MAX);
         self.count(&mut profile.replicas, file.replicas_per_master.as_ref(), 0, REPLICAS_MAX);
@@ -160,9 +160,9 @@ impl ProfileReader<'_> {
             up_to(TIMEOUT_MAX, text)
         });
         let range = |text: &str| {
-            let SpanRange { low, high } = units::some_span_range(text)?;
+            let SpanRange { low, high } = units::nonzero_span_range(text)?;
             let problem = format!("must be at most {}", units::human(TIMEOUT_MAX));
-            if high > TIMEOUT_MAX { Err(BadUnit { problem, hint: None }) } else { Ok((low, high)) }
+            if high > TIMEOUT_MAX { Err(InvalidValue { problem, hint: None }) } else { Ok((low, high)) }
         };
         self.list(&mut profile.latencies, file.latencies.as_ref(), range);
         self.number(&mut profile.clients, file.clients.as_ref(), CLIENTS_MAX);
@@ -170,28 +170,28 @@ impl ProfileReader<'_> {
         self.number(&mut profile.failovers_together, file.failovers_together.as_ref(), 100);
         if let Some(rest) = &file.rest {
             let time = up_to(REST_MAX, &rest.value);
-            profile.rest = self.right(time, &rest.span).unwrap_or(Span::ZERO);
+            profile.rest = self.check(time, &rest.span).unwrap_or(Span::ZERO);
         }
         if let Some(name) = &file.version {
-            profile.version = versions::named(name, self.source, self.mistakes);
+            profile.version = versions::named(name, self.source, self.errors);
         }
         if let Some(changes) = &file.rules {
             profile.rules =
                 changes.value.iter().filter_map(|change| self.rule_change(change)).collect();
         }
         if let Some(names) = &file.defects {
-            profile.defects = defects::named(&names.value, self.source, self.mistakes);
+            profile.defects = defects::named(&names.value, self.source, self.errors);
         }
         let version = profile.version.and_then(Version::named).unwrap_or_default();
-        settings::read(&file.settings, version, &mut profile.settings, self.mistakes);
+        settings::read(&file.settings, version, &mut profile.settings, self.errors);
         self.weights(&mut profile, &file.weights);
         profile
     }
 
-    fn number(&mut self, number: &mut u32, given: Option<&Located<u32>>, most: u64) {
+    fn number(&mut self, number: &mut u32, given: Option<&Located<u32>>, max: u64) {
         if let Some(given) = given {
-            let checked = units::count(&given.value.to_string(), 0, most);
-            *number = self.right(checked, &given.span).unwrap_or_default() as u32;
+            let checked = units::count(&given.value.to_string(), 0, max);
+            *number = self.check(checked, &given.span).unwrap_or_default() as u32;
         }
     }
 
@@ -200,17 +200,17 @@ impl ProfileReader<'_> {
         if found.is_none() {
             let message = format!("invalid rule override `{}`", change.value);
             let label = "expected `+` or `-` and a rule name from `sim versions`";
-            self.mistakes.push(Diagnostic::new(message, change.span.clone(), label));
+            self.errors.push(Diagnostic::new(message, change.span.clone(), label));
         }
         found
     }
 
-    fn right<T>(&mut self, result: Result<T, BadUnit>, span: &Bytes) -> Option<T> {
-        let wrong = |BadUnit { problem, hint }| {
+    fn check<T>(&mut self, result: Result<T, InvalidValue>, span: &ByteSpan) -> Option<T> {
+        let report = |InvalidValue { problem, hint }| {
             let message = "invalid value";
-            self.mistakes.push(Diagnostic::new(message, span.clone(), problem).maybe_hint(hint));
+            self.errors.push(Diagnostic::new(message, span.clone(), problem).maybe_hint(hint));
         };
-        result.map_err(wrong).ok()
+        result.map_err(report).ok()
     }
 
     fn base(&mut self, base: Option<&Located<String>>) -> Profile {
@@ -218,8 +218,8 @@ impl ProfileReader<'_> {
         Profile::named(name).unwrap_or_else(|| {
             let names = Profile::NAMED.map(|(name, _)| name);
             let message = format!("unknown profile `{name}`");
-            let mistake = Diagnostic::new(message, span.clone(), "expected a built-in profile");
-            self.mistakes.push(mistake.maybe_hint(suggest::hint(name, names)));
+            let error = Diagnostic::new(message, span.clone(), "expected a built-in profile");
+            self.errors.push(error.maybe_hint(suggest::hint(name, names)));
             Profile::default()
         })
     }
@@ -229,8 +229,8 @@ impl ProfileReader<'_> {
         &mut self,
         to: &mut (u32, u32),
         count: Option<&Located<CountRange>>,
-        least: u64,
-        most: u64,
+        min: u64,
+        max: u64,
     ) {
         let Some(Located { value: count, span }) = count else { return };
         let text = match count {
@@ -238,14 +238,14 @@ impl ProfileReader<'_> {
             CountRange::Between(text) => text.clone(),
         };
         let (low, high) = text.split_once("..").unwrap_or((&text, &text));
-        let both = units::count(low, least, most)
-            .and_then(|low| Ok((low as u32, units::count(high, least, most)? as u32)));
-        match self.right(both, span) {
+        let both = units::count(low, min, max)
+            .and_then(|low| Ok((low as u32, units::count(high, min, max)? as u32)));
+        match self.check(both, span) {
             Some((low, high)) if low > high => {
                 let hint = format!("`\"{high}..{low}\"`");
                 let label = "the start is greater than the end";
-                let mistake = Diagnostic::new("this range is empty", span.clone(), label);
-                self.mistakes.push(mistake.hint(hint));
+                let error = Diagnostic::new("this range is empty", span.clone(), label);
+                self.errors.push(error.hint(hint));
             }
             Some(range) => *to = range,
             None => {}
@@ -256,18 +256,18 @@ impl ProfileReader<'_> {
         &mut self,
         to: &mut Vec<T>,
         list: Option<&Located<Vec<Located<String>>>>,
-        read: impl Fn(&str) -> Result<T, BadUnit>,
+        read: impl Fn(&str) -> Result<T, InvalidValue>,
     ) {
         let Some(Located { value: list, span }) = list else { return };
         if list.is_empty() {
             let label = "expected at least one value";
-            self.mistakes.push(Diagnostic::new(
+            self.errors.push(Diagnostic::new(
                 "this list is empty",
                 span.clone(),
                 label,
             ));
         }
-        *to = list.iter().filter_map(|item| self.right(read(&item.value), &item.span)).collect();
+        *to = list.iter().filter_map(|item| self.check(read(&item.value), &item.span)).collect();
     }
 
     fn weights(&mut self, profile: &mut Profile, weights: &Directives) {
@@ -276,20 +276,20 @@ impl ProfileReader<'_> {
             let Some(kind) = FaultKind::named(name) else {
                 let message = format!("unknown fault kind `{name}`");
                 let label = "expected a fault kind such as `kill` or `partition`";
-                let mistake = Diagnostic::new(message, weight.name.span.clone(), label);
+                let error = Diagnostic::new(message, weight.name.span.clone(), label);
                 let names: Vec<&str> = FaultKind::all().map(FaultKind::name).collect();
-                self.mistakes.push(mistake.maybe_hint(suggest::hint(name, names)));
+                self.errors.push(error.maybe_hint(suggest::hint(name, names)));
                 continue;
             };
             let number = units::count(&weight.value.value, 0, WEIGHT_MAX);
-            if let Some(number) = self.right(number, &weight.value.span) {
+            if let Some(number) = self.check(number, &weight.value.span) {
                 profile.set_weight(kind, number as u32);
             }
         }
         if FaultKind::all().all(|kind| profile.weight(kind) == 0) {
             let span = weights.0.first().map_or(0..0, |weight| weight.value.span.clone());
             let label = "at least one fault kind needs a positive weight";
-            self.mistakes.push(Diagnostic::new("all weights are 0", span, label));
+            self.errors.push(Diagnostic::new("all weights are 0", span, label));
         }
     }
 }
@@ -300,7 +300,7 @@ mod tests {
     use sim_store::rules::Defect;
 
     #[test]
-    fn a_file_changes_what_it_names() {
+    fn file_overrides_only_its_own_keys() {
         let text = "base = \"partitions\"\nmasters = 5\nsteps = \"1..3\"\nlatencies = [\"1ms\"]\n\
                     defects = [\"pings-introduce\"]\n[weights]\nkill = 7\n";
         let profile = read("a.toml", text.as_bytes()).unwrap();
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_means_nothing_is_underlined() {
+    fn invalid_values_are_reported() {
         for (text, expected) in [
             ("mastres = 3", "unknown key `mastres`"),
             ("base = \"partition\"", "did you mean `partitions`?"),

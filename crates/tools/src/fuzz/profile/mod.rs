@@ -6,7 +6,7 @@ mod settings;
 pub use settings::VariedSetting;
 
 use crate::fuzz::cause::RuleChange;
-use crate::fuzz::kind::{Doer, FaultKind};
+use crate::fuzz::kind::{FaultSource, FaultKind};
 use sim_scenario::diagnostic::Rejected;
 use sim_store::rules::Defect;
 use sim_store::time::Span;
@@ -69,7 +69,7 @@ impl Default for Profile {
             defects: Vec::new(),
             rules: Vec::new(),
             version: None,
-            weights: FaultKind::all().map(FaultKind::usual_weight).collect(),
+            weights: FaultKind::all().map(FaultKind::default_weight).collect(),
         }
     }
 }
@@ -87,8 +87,8 @@ impl Profile {
         match name {
             "default" => {}
             "partitions" => {
-                profile.leave_out_what_is_new();
-                for kind in FaultKind::all().filter(|kind| kind.doer() != Doer::Network) {
+                profile.disable_newer_features();
+                for kind in FaultKind::all().filter(|kind| kind.source() != FaultSource::Network) {
                     profile.set_weight(kind, 0);
                 }
             }
@@ -102,17 +102,17 @@ impl Profile {
     #[must_use]
     pub fn first_default() -> Profile {
         let mut profile = Profile::default();
-        profile.leave_out_what_is_new();
+        profile.disable_newer_features();
         profile
     }
 
     /// Disables the features added after the first 0.1.0 release, so that each seed generates the
     /// same test case as it did then.
-    fn leave_out_what_is_new(&mut self) {
+    fn disable_newer_features(&mut self) {
         self.dead_for_good = 1;
         self.failovers_together = 0;
         self.settings.clear();
-        for kind in FaultKind::all().skip(FaultKind::first().count()) {
+        for kind in FaultKind::all().skip(FaultKind::original().count()) {
             self.set_weight(kind, 0);
         }
     }

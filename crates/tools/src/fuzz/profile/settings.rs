@@ -35,25 +35,25 @@ const SET_ELSEWHERE: [(&str, &str); 3] = [
     ("port", "ports are assigned automatically"),
 ];
 
-/// Validates `table` and merges it into `settings`, appending any errors to `mistakes`.
+/// Validates `table` and merges it into `settings`, appending any errors to `errors`.
 pub(super) fn read(
     table: &SettingTable,
     version: Version,
     settings: &mut Vec<VariedSetting>,
-    mistakes: &mut Vec<Diagnostic>,
+    errors: &mut Vec<Diagnostic>,
 ) {
     for (name, list) in &table.0 {
         let set_elsewhere = SET_ELSEWHERE.iter().find(|(known, _)| name.value == *known);
         if let Some((known, hint)) = set_elsewhere {
             let message = format!("`{known}` cannot be set in `[settings]`");
-            let mistake = Diagnostic::new(message, name.span.clone(), "not allowed here");
-            mistakes.push(mistake.hint(*hint));
+            let error = Diagnostic::new(message, name.span.clone(), "not allowed here");
+            errors.push(error.hint(*hint));
             continue;
         }
         if list.value.is_empty() {
             let label = "expected at least one value";
             let message = "this list is empty";
-            mistakes.push(Diagnostic::new(message, list.span.clone(), label));
+            errors.push(Diagnostic::new(message, list.span.clone(), label));
             continue;
         }
         let mut values = Vec::new();
@@ -62,7 +62,7 @@ pub(super) fn read(
             let directive = Directive { name: name.clone(), value };
             match Config::of(version).set(&name.value, &directive.value.value) {
                 Ok(()) => values.push(directive.value.value),
-                Err(error) => mistakes.push(bad_directive(&directive, &error, version)),
+                Err(error) => errors.push(bad_directive(&directive, &error, version)),
             }
         }
         match settings.iter_mut().find(|setting| setting.name == name.value) {

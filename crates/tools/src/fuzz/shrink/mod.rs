@@ -24,20 +24,20 @@
 //! proposal order always wins, so the result is deterministic.
 
 mod added;
-mod ground;
+mod settings;
 mod nodes;
-mod plan;
-mod renamed;
+mod candidate;
+mod renumber;
 mod times;
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use crate::fuzz::cause::{BreachCause, BreachOrigin};
-use crate::fuzz::change::alterations;
+use crate::fuzz::cause::{ViolationCause, ViolationOrigin};
+use crate::fuzz::change::custom_override_reverts;
 use crate::fuzz::evidence::own_seed_and_others;
-use crate::fuzz::first::find_first;
-use crate::fuzz::shrink::plan::{ReadPlan, ReadStep};
+use crate::fuzz::find_first::find_first;
+use crate::fuzz::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial;
 use sim_engine::invariants::Invariant;
@@ -50,7 +50,7 @@ use sim_store::time::{Span, Time};
 const SEEDS: u64 = 6;
 /// How long a candidate may run past the time of the original violation. Most candidates pass, so
 /// stopping them early saves a lot of time.
-const SHORTLY: Span = Span::secs(3);
+const DEADLINE_SLACK: Span = Span::secs(3);
 
 /// The result of shrinking a test case.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,7 +58,7 @@ pub struct Shrunk {
     pub file: ScenarioFile,
     /// The number of candidates that were proposed.
     pub proposals: u64,
-    pub cause: BreachCause,
+    pub cause: ViolationCause,
     /// The versions affected by the violation.
     pub versions: Vec<&'static str>,
 }
@@ -73,14 +73,14 @@ pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
         ShrinkGoal { target, until: None, needs_changed_rules: false, tried: &Mutex::default() };
     let file = goal.with_some_seed(file)?;
     let needs_changed_rules =
-        has_changed_rules(&file) && goal.holds_without(&file, trial::without_changed_rules);
-    let breach = trial::load(&file).ok().and_then(|plan| trial::find_breach(&plan, target)?);
-    let until = breach.map(|breach| breach + SHORTLY);
-    ShrinkGoal { until, needs_changed_rules, tried: &Mutex::default(), ..goal }.reach(file)
+        has_changed_rules(&file) && goal.passes_without(&file, trial::without_changed_rules);
+    let violated_at = trial::load(&file).ok().and_then(|plan| trial::violation_time(&plan, target)?);
+    let until = violated_at.map(|at| at + DEADLINE_SLACK);
+    ShrinkGoal { until, needs_changed_rules, tried: &Mutex::default(), ..goal }.shrink(file)
 }
 
 fn has_changed_rules(file: &ScenarioFile) -> bool {
-    trial::load(file).is_ok_and(|plan| !alterations(&plan).is_empty())
+    trial::load(file).is_ok_and(|plan| !custom_override_reverts(&plan).is_empty())
 }
 
 /// The conditions that every accepted candidate must satisfy.
@@ -99,8 +99,8 @@ struct ShrinkGoal<'a> {
 
 impl ShrinkGoal<'_> {
     /// Runs the passes to a fixed point, then determines the cause of the result.
-    fn reach(self, file: ScenarioFile) -> Option<Shrunk> {
-        let plan = ReadPlan::new(&file)?;
+    fn shrink(self, file: ScenarioFile) -> Option<Shrunk> {
+        let plan = ParsedCase::new(&file)?;
         let mut search = ShrinkSearch { plan, goal: self, proposals: 0, with_other_seeds: false };
         // One pass can enable another, so repeat until none makes progress. Other seeds come last
         // because they multiply the cost of each rejected candidate, and a smaller test case has
@@ -118,7 +118,7 @@ impl ShrinkGoal<'_> {
             search.with_other_seeds = false;
         }
         let ShrinkSearch { mut plan, proposals, .. } = search;
-        let BreachOrigin { cause, versions } = BreachOrigin::of(&plan.file(), self.target);
+        let ViolationOrigin { cause, versions } = ViolationOrigin::of(&plan.file(), self.target);
         name_the_invariant(&mut plan, self.target);
         Some(Shrunk { file: plan.file(), proposals, cause, versions })
     }
@@ -126,31 +126,31 @@ impl ShrinkGoal<'_> {
     /// Tries a few seeds, and returns `file` with the first one that triggers the violation,
     /// provided that the cause is preserved.
     fn with_some_seed(self, file: &ScenarioFile) -> Option<ScenarioFile> {
-        let found = with_few_seeds(file).find(|file| self.is_broken(file))?;
+        let found = with_few_seeds(file).find(|file| self.violates(file))?;
         self.keeps_its_cause(&found).then_some(found)
     }
 
-    fn holds(self, file: &ScenarioFile) -> bool {
-        self.is_broken(file) && self.keeps_its_cause(file)
+    fn accepts(self, file: &ScenarioFile) -> bool {
+        self.violates(file) && self.keeps_its_cause(file)
     }
 
     /// Returns true if the violation still depends on the injected defects or rule overrides.
     /// Unmodified nodes can produce the same signature through an unrelated race.
     fn keeps_its_cause(self, file: &ScenarioFile) -> bool {
-        self.holds_without(file, trial::without_defects)
-            && (!self.needs_changed_rules || self.holds_without(file, trial::without_changed_rules))
+        self.passes_without(file, trial::without_defects)
+            && (!self.needs_changed_rules || self.passes_without(file, trial::without_changed_rules))
     }
 
     /// Returns true if `without` has nothing to remove, or if its result passes with a few seeds.
-    fn holds_without(
+    fn passes_without(
         self,
         file: &ScenarioFile,
         without: fn(&ScenarioFile) -> Option<ScenarioFile>,
     ) -> bool {
-        without(file).is_none_or(|usual| !with_few_seeds(&usual).any(|file| self.is_broken(&file)))
+        without(file).is_none_or(|baseline| !with_few_seeds(&baseline).any(|file| self.violates(&file)))
     }
 
-    fn is_broken(self, file: &ScenarioFile) -> bool {
+    fn violates(self, file: &ScenarioFile) -> bool {
         let text = trial::text(file);
         let tried = || self.tried.lock().unwrap_or_else(PoisonError::into_inner);
         let known = tried().get(&text).copied();
@@ -158,7 +158,7 @@ impl ShrinkGoal<'_> {
             // An invalid candidate counts as passing. `trial::breaks` also checks a full-length
             // run, because that is how `sim run` will replay the result.
             let breaks =
-                trial::read(&text).is_ok_and(|plan| trial::breaks(&plan, self.target, self.until));
+                trial::read(&text).is_ok_and(|plan| trial::violates(&plan, self.target, self.until));
             tried().insert(text, breaks);
             breaks
         })
@@ -172,7 +172,7 @@ fn with_few_seeds(file: &ScenarioFile) -> impl Iterator<Item = ScenarioFile> {
 }
 
 struct ShrinkSearch<'a> {
-    plan: ReadPlan,
+    plan: ParsedCase,
     goal: ShrinkGoal<'a>,
     proposals: u64,
     with_other_seeds: bool,
@@ -182,33 +182,33 @@ impl ShrinkSearch<'_> {
     /// Runs every pass once, starting with those that speed up later runs the most. Returns true if
     /// any candidate was accepted.
     fn pass(&mut self) -> bool {
-        let mut is_smaller = self.take(ground::without_clients(&self.plan));
+        let mut is_smaller = self.accept_first(settings::without_clients(&self.plan));
         is_smaller |= self.drop_steps();
-        is_smaller |= self.take_each(nodes::smaller);
-        is_smaller |= self.take_each(added::fewer);
-        is_smaller |= self.take_each(ground::simpler);
+        is_smaller |= self.accept_repeatedly(nodes::smaller);
+        is_smaller |= self.accept_repeatedly(added::fewer);
+        is_smaller |= self.accept_repeatedly(settings::simpler);
         is_smaller
     }
 
     /// Accepts the first candidate, in proposal order, that still triggers the violation.
-    fn take(&mut self, proposals: Vec<ReadPlan>) -> bool {
-        self.proposals += proposals.len() as u64;
-        let found = find_first(&proposals, |plan| {
+    fn accept_first(&mut self, candidates: Vec<ParsedCase>) -> bool {
+        self.proposals += candidates.len() as u64;
+        let found = find_first(&candidates, |plan| {
             let file = plan.file();
             let found = match self.with_other_seeds {
                 true => self.goal.with_some_seed(&file)?,
-                false => self.goal.holds(&file).then_some(file)?,
+                false => self.goal.accepts(&file).then_some(file)?,
             };
             let mut plan = plan.clone();
-            plan.above.seed = found.seed;
+            plan.settings.seed = found.seed;
             Some(plan)
         });
         found.map(|plan| self.plan = plan).is_some()
     }
 
-    fn take_each(&mut self, propose: impl Fn(&ReadPlan) -> Vec<ReadPlan>) -> bool {
+    fn accept_repeatedly(&mut self, propose: impl Fn(&ParsedCase) -> Vec<ParsedCase>) -> bool {
         let mut is_smaller = false;
-        while self.take(propose(&self.plan)) {
+        while self.accept_first(propose(&self.plan)) {
             is_smaller = true;
         }
         is_smaller
@@ -222,12 +222,12 @@ impl ShrinkSearch<'_> {
         while size > 0 {
             let steps = &self.plan.steps;
             let without = |from: usize| {
-                let (before, behind) = (&steps[..from], &steps[from + size..]);
-                self.plan.with_steps([before, behind].concat())
+                let (before, after) = (&steps[..from], &steps[from + size..]);
+                self.plan.with_steps([before, after].concat())
             };
             // Always keep the last step, which checks the invariants.
             let proposals = (0..steps.len().saturating_sub(size)).step_by(size).map(without);
-            if self.take(proposals.collect()) {
+            if self.accept_first(proposals.collect()) {
                 is_smaller = true;
             } else {
                 size /= 2;
@@ -239,28 +239,28 @@ impl ShrinkSearch<'_> {
     fn round_times(&mut self) -> bool {
         let mut is_smaller = false;
         for at in 0..self.plan.steps.len() {
-            is_smaller |= self.take_each(|plan| with_simpler_times(plan, at));
+            is_smaller |= self.accept_repeatedly(|plan| with_simpler_times(plan, at));
         }
         is_smaller
     }
 }
 
 /// Returns candidates with simpler durations in the step at index `at`.
-fn with_simpler_times(plan: &ReadPlan, at: usize) -> Vec<ReadPlan> {
+fn with_simpler_times(plan: &ParsedCase, at: usize) -> Vec<ParsedCase> {
     let Some(entry) = &plan.steps[at].entry else { return Vec::new() };
     times::simpler(entry).into_iter().filter_map(|entry| plan.with_entry(at, entry)).collect()
 }
 
 /// Sets the title to the signature, and narrows `expect invariants hold` to the violated invariant.
-fn name_the_invariant(plan: &mut ReadPlan, target: &Signature) {
-    plan.above.title = Some(Located::new(target.to_string()));
+fn name_the_invariant(plan: &mut ParsedCase, target: &Signature) {
+    plan.settings.title = Some(Located::new(target.to_string()));
     for step in &mut plan.steps {
         let mut entry = step.entry.clone();
         if let Some(Entry::Step { step: Step::ExpectInvariants(which), .. }) = &mut entry
             && *which == Invariant::ALL
         {
             *which = vec![target.invariant];
-            if let Some(named) = entry.and_then(|entry| ReadStep::of(entry, &plan.roster)) {
+            if let Some(named) = entry.and_then(|entry| ParsedStep::of(entry, &plan.roster)) {
                 *step = named;
             }
         }
@@ -272,21 +272,21 @@ mod tests {
     use super::*;
 
     /// Parses a step for a cluster of three masters and three replicas.
-    pub(super) fn read(line: &str) -> (ReadPlan, ReadStep) {
+    pub(super) fn read(line: &str) -> (ParsedCase, ParsedStep) {
         read_on("masters = 3\nreplicas-per-master = 1\nformed = true", line)
     }
 
-    pub(super) fn read_on(cluster: &str, line: &str) -> (ReadPlan, ReadStep) {
+    pub(super) fn read_on(cluster: &str, line: &str) -> (ParsedCase, ParsedStep) {
         let text = format!("[cluster]\n{cluster}\n[script]\nsteps = ['{line}']");
         let file = sim_scenario::parse("plan.toml", text.as_bytes(), &[]).unwrap();
-        let plan = ReadPlan::new(&file).unwrap();
+        let plan = ParsedCase::new(&file).unwrap();
         let step = plan.steps[0].clone();
         assert!(step.entry.is_some(), "{line}");
         (plan, step)
     }
 
     #[test]
-    fn a_node_that_is_called_by_its_host_keeps_its_name() {
+    fn hostnames_survive_rounding() {
         let node = |number: u32, slots: &str| {
             let id = number.to_string().repeat(40);
             format!("{id} cache-{number}:6379@16379 master - 0 0 {number} connected {slots}")

@@ -2,13 +2,13 @@
 
 use std::num::NonZeroU32;
 
-use crate::fuzz::draw::requests_before_a_move;
-use crate::fuzz::shrink::plan::ReadPlan;
-use crate::fuzz::shrink::renamed;
+use crate::fuzz::generate::requests_before_a_move;
+use crate::fuzz::shrink::candidate::ParsedCase;
+use crate::fuzz::shrink::renumber;
 use sim_engine::network::NodeNo;
 use sim_scenario::file::ClusterTable;
 use sim_scenario::located::Located;
-use sim_scenario::step::{Command, Entry, Manner, Step};
+use sim_scenario::step::{Command, Entry, CliRunMode, Step};
 
 /// With fewer than three masters, losing one leaves no majority for a failover. A smaller cluster
 /// could then trigger the same violation for a different reason.
@@ -34,22 +34,22 @@ impl ClusterSize {
 
 /// Returns candidates with one replica fewer per master, or one shard fewer. Steps are renumbered,
 /// and dropped if they refer only to removed nodes.
-pub(super) fn smaller(plan: &ReadPlan) -> Vec<ReadPlan> {
-    let Some(cluster) = &plan.above.cluster else { return Vec::new() };
+pub(super) fn smaller(plan: &ParsedCase) -> Vec<ParsedCase> {
+    let Some(cluster) = &plan.settings.cluster else { return Vec::new() };
     let old = ClusterSize::of(&cluster.value);
     let mut all = Vec::new();
     if old.replicas > 0 {
         let size = ClusterSize { replicas: old.replicas - 1, ..old };
-        all.extend((1..=old.replicas).map(|gone| {
-            on(plan, size, |shard, round| {
-                (round != gone).then(|| (shard, round - u32::from(round > gone)))
+        all.extend((1..=old.replicas).map(|removed| {
+            resize(plan, size, |shard, round| {
+                (round != removed).then(|| (shard, round - u32::from(round > removed)))
             })
         }));
     }
     if old.masters > MASTERS_MIN {
         let size = ClusterSize { masters: old.masters - 1, ..old };
         all.extend((0..old.masters).map(|gone| {
-            on(plan, size, |shard, round| {
+            resize(plan, size, |shard, round| {
                 (shard != gone).then(|| (shard - u32::from(shard > gone), round))
             })
         }));
@@ -57,34 +57,34 @@ pub(super) fn smaller(plan: &ReadPlan) -> Vec<ReadPlan> {
     all.into_iter().flatten().collect()
 }
 
-/// Rewrites `plan` for a cluster of the given size. `place` maps a node's old `(shard, round)` to
+/// Rewrites `plan` for a cluster of the given size. `remap` maps a node's old `(shard, round)` to
 /// its new position, where round 0 is the master and later rounds are its replicas.
-fn on(
-    plan: &ReadPlan,
+fn resize(
+    plan: &ParsedCase,
     size: ClusterSize,
-    place: impl Fn(u32, u32) -> Option<(u32, u32)>,
-) -> Option<ReadPlan> {
-    let mut above = plan.above.clone();
-    let cluster = &mut above.cluster.as_mut()?.value;
+    remap: impl Fn(u32, u32) -> Option<(u32, u32)>,
+) -> Option<ParsedCase> {
+    let mut settings = plan.settings.clone();
+    let cluster = &mut settings.cluster.as_mut()?.value;
     let old = ClusterSize::of(cluster);
     cluster.masters = Located::new(size.masters);
     cluster.replicas_per_master = Some(Located::new(size.replicas));
     let moved = |NodeNo(node)| match node.checked_sub(old.nodes()) {
         // Nodes outside the cluster are numbered after the members.
-        Some(beside) => Some(NodeNo(size.nodes() + beside)),
+        Some(offset) => Some(NodeNo(size.nodes() + offset)),
         None => {
-            let (shard, round) = place(node % old.masters, node / old.masters)?;
+            let (shard, round) = remap(node % old.masters, node / old.masters)?;
             Some(NodeNo(round * size.masters + shard))
         }
     };
-    renamed::under(plan, above, &moved, |entry| abort_at_the_same(entry, old, size))
+    renumber::with_settings(plan, settings, &moved, |entry| adjust_abort_point(entry, old, size))
 }
 
 /// Adjusts an `abort after N` step so that it still interrupts the same request. `redis-cli`
 /// queries every node before a reshard, so the request number depends on the cluster size.
-fn abort_at_the_same(mut entry: Entry, before: ClusterSize, now: ClusterSize) -> Entry {
+fn adjust_abort_point(mut entry: Entry, before: ClusterSize, now: ClusterSize) -> Entry {
     if let Entry::Step { step: Step::Command(Command::RedisCli(cli)), .. } = &mut entry
-        && let Manner::Aborted(number) = &mut cli.manner
+        && let CliRunMode::Aborted(number) = &mut cli.manner
     {
         let [before, now] = [before, now].map(|size| requests_before_a_move(size.nodes()));
         let number_now = number.get().saturating_sub(before.saturating_sub(now));
@@ -96,21 +96,21 @@ fn abort_at_the_same(mut entry: Entry, before: ClusterSize, now: ClusterSize) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz::shrink::plan::ReadStep;
+    use crate::fuzz::shrink::candidate::ParsedStep;
     use crate::fuzz::shrink::tests::{read, read_on};
 
     /// Rewrites a step for a six-node cluster after removing its second shard.
     fn shrunk(line: &str) -> Option<String> {
         let (plan, _) = read(line);
         let size = ClusterSize { masters: 2, replicas: 1 };
-        let smaller = on(&plan, size, |shard, round| {
+        let smaller = resize(&plan, size, |shard, round| {
             (shard != 1).then(|| (shard - u32::from(shard > 1), round))
         });
         smaller.unwrap().steps.first().map(|step| step.text().to_owned())
     }
 
     #[test]
-    fn what_dies_at_a_request_dies_at_the_same_one() {
+    fn abort_interrupts_the_same_request() {
         let line = "after 2s abort after 16: redis-cli --cluster reshard 127.0.0.1:7000";
         let expected = "after 2s abort after 12: redis-cli --cluster reshard 127.0.0.1:7000";
         assert_eq!(shrunk(line).as_deref(), Some(expected));
@@ -118,14 +118,14 @@ mod tests {
     }
 
     #[test]
-    fn a_node_can_be_named_by_the_address_that_it_has_moved_to() {
+    fn moved_node_is_found_by_its_new_address() {
         let steps =
             ["move 7002 to 10.0.0.9", "redis-cli --cluster add-node 127.0.0.1:7005 10.0.0.9:7002"];
         let cluster = "masters = 4\nreplicas-per-master = 1\nformed = true";
         let (plan, _) = read_on(cluster, &steps.join("', '"));
         // This candidate removes the first shard.
         let smaller = &smaller(&plan)[1];
-        let lines: Vec<&str> = smaller.steps.iter().map(ReadStep::text).collect();
+        let lines: Vec<&str> = smaller.steps.iter().map(ParsedStep::text).collect();
         let moved = "redis-cli --cluster add-node 127.0.0.1:7003 10.0.0.9:7002";
         assert_eq!(lines, ["move 7001 to 10.0.0.9:7002", moved]);
     }

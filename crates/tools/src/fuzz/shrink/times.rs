@@ -50,11 +50,11 @@ fn simpler_spans(time: Span) -> Vec<Span> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz::shrink::plan::ReadStep;
+    use crate::fuzz::shrink::candidate::ParsedStep;
     use crate::fuzz::shrink::tests::read;
 
     #[test]
-    fn a_step_has_the_times_that_it_is_written_with() {
+    fn all_durations_of_a_step_are_simplified() {
         for (text, after, lasting_for) in [
             ("after 3568ms pause 7004 for 1378ms", Some(3_568), Some(1_378)),
             ("wait 90s", None, Some(90_000)),
@@ -70,16 +70,16 @@ mod tests {
             assert_eq!(*read_after, after.map(Span::millis), "{text}");
             let times = [after, lasting_for].into_iter().flatten().map(Span::millis);
             assert_eq!(simpler(&entry).len(), times.flat_map(simpler_spans).count(), "{text}");
-            let written = ReadStep::of(entry, &plan.roster).unwrap();
+            let written = ParsedStep::of(entry, &plan.roster).unwrap();
             assert_eq!(written.text(), text);
         }
     }
 
     #[test]
-    fn each_time_is_made_simpler_by_itself() {
+    fn durations_are_simplified_one_at_a_time() {
         let (plan, step) = read("after 3568ms pause 7004 for 1378ms");
         let simpler = simpler(&step.entry.unwrap());
-        let lines = simpler.into_iter().map(|entry| ReadStep::of(entry, &plan.roster).unwrap());
+        let lines = simpler.into_iter().map(|entry| ParsedStep::of(entry, &plan.roster).unwrap());
         let lines: Vec<String> = lines.map(|step| step.text().to_owned()).collect();
         assert_eq!(lines[0], "after 10s pause 7004 for 1378ms");
         assert!(lines.iter().any(|line| line == "after 3568ms pause 7004 for 1s"), "{lines:?}");

@@ -55,7 +55,7 @@ fn commands_are_checked_with_their_subcommands_and_arguments() {
 }
 
 #[test]
-fn a_line_of_redis_conf_is_read_as_the_server_reads_it() {
+fn config_lines_are_parsed_like_the_server() {
     assert_verdicts(
         |line| allowlist().config_line(line),
         &[
@@ -74,7 +74,7 @@ fn a_line_of_redis_conf_is_read_as_the_server_reads_it() {
 }
 
 #[test]
-fn nodes_conf_names_only_nodes_of_the_run() {
+fn nodes_conf_rejects_foreign_addresses() {
     assert_verdicts(
         |line| allowlist().nodes_conf_line(line),
         &[
@@ -149,7 +149,7 @@ fn typed_lines_are_checked() {
 
 /// Fails when a command or directive is added to the model but not to the allow-list.
 #[test]
-fn the_model_and_the_lists_differ_only_on_purpose() {
+fn allowlist_covers_the_modelled_commands_and_directives() {
     let is_refused = |name: &&str| allowlist().command(&[name]).is_err();
     let refused: Vec<&str> = command::names().filter(is_refused).collect();
     let expected = "eval evalsha host: pfdebug pfselftest post psync replconf sync";

@@ -6,10 +6,10 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 
-use crate::diagnosis::{Diagnosis, Finding, Remedy, Way};
+use crate::diagnosis::{Diagnosis, Finding, Remedy, RemedyKind};
 use sim_runner::report::width::Width;
 use sim_runner::report::write_json_line;
-use sim_scenario::units::several;
+use sim_scenario::units::plural;
 use sim_store::id::NodeId;
 
 /// Formats a diagnosis and its findings.
@@ -20,7 +20,7 @@ pub struct DiagnosisReport<'a> {
 }
 
 /// The warning shown when the only input is CLUSTER SLOTS output.
-const BLIND: &str = "CLUSTER SLOTS does not show which nodes are down: failed masters look healthy, and failed \
+const CLUSTER_SLOTS_WARNING: &str = "CLUSTER SLOTS does not show which nodes are down: failed masters look healthy, and failed \
     replicas are omitted. Use CLUSTER NODES to check for failures.";
 
 /// The object that `--format json` prints.
@@ -54,7 +54,7 @@ impl DiagnosisReport<'_> {
     /// Fails if writing to `out` fails.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
         if self.diagnosis.is_blind_to_failures() {
-            wrapped(out, "", BLIND)?;
+            wrapped(out, "", CLUSTER_SLOTS_WARNING)?;
             writeln!(out)?;
         }
         if self.findings.is_empty() {
@@ -64,17 +64,17 @@ impl DiagnosisReport<'_> {
             let mark = format!("{number}. ");
             wrapped(out, &mark, &self.trouble(&finding.trouble))?;
             let indent = " ".repeat(mark.len());
-            if let Some(first) = self.mended_by(finding) {
+            if let Some(first) = self.same_fix_as(finding) {
                 writeln!(out, "{indent}Use the same commands as for problem {first}.\n")?;
                 continue;
             }
             wrapped(out, &indent, &self.advice(finding))?;
             for command in finding.remedy.iter().flat_map(|remedy| &remedy.commands) {
-                typed(out, &format!("{indent}  "), command)?;
+                write_command(out, &format!("{indent}  "), command)?;
             }
             writeln!(out)?;
         }
-        wrapped(out, "", &self.checked())
+        wrapped(out, "", &self.footer())
     }
 
     /// Writes the report as one line of JSON.
@@ -83,7 +83,7 @@ impl DiagnosisReport<'_> {
     /// Fails if writing to `out` fails.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
         let findings = self.findings.iter().map(|finding| {
-            let (nodes, slots) = self.concerned(&finding.trouble);
+            let (nodes, slots) = self.affected(&finding.trouble);
             let advice = self.advice(finding);
             FindingRecord {
                 kind: words::kind(&finding.trouble),
@@ -99,8 +99,8 @@ impl DiagnosisReport<'_> {
         });
         let record = DiagnosisRecord {
             healthy: self.findings.is_empty(),
-            unknown: self.diagnosis.is_blind_to_failures().then_some(BLIND),
-            listings: self.diagnosis.asked(),
+            unknown: self.diagnosis.is_blind_to_failures().then_some(CLUSTER_SLOTS_WARNING),
+            listings: self.diagnosis.listing_count(),
             nodes: self.diagnosis.cluster().nodes.len(),
             masters: self.masters(),
             hosts: self.diagnosis.hosts().len(),
@@ -110,7 +110,7 @@ impl DiagnosisReport<'_> {
     }
 
     /// Returns the 1-based number of an earlier finding that is fixed by the same commands.
-    fn mended_by(&self, finding: &Finding) -> Option<usize> {
+    fn same_fix_as(&self, finding: &Finding) -> Option<usize> {
         let commands =
             |finding: &Finding| finding.remedy.as_ref().map(|remedy| remedy.commands.clone());
         let own = commands(finding).filter(|commands| !commands.is_empty())?;
@@ -125,7 +125,7 @@ impl DiagnosisReport<'_> {
 
     fn healthy(&self) -> String {
         let masters = self.masters();
-        match self.diagnosis.asked() {
+        match self.diagnosis.listing_count() {
             _ if self.diagnosis.is_blind_to_failures() => format!(
                 "No other problems: {masters} masters own all slots, each with a replica on another host."
             ),
@@ -138,10 +138,10 @@ impl DiagnosisReport<'_> {
         }
     }
 
-    fn checked(&self) -> String {
-        let nodes = several(self.diagnosis.cluster().nodes.len(), "node");
-        let hosts = several(self.diagnosis.hosts().len(), "host");
-        let is_question = |remedy: &Remedy| remedy.way == Way::Ask;
+    fn footer(&self) -> String {
+        let nodes = plural(self.diagnosis.cluster().nodes.len(), "node");
+        let hosts = plural(self.diagnosis.hosts().len(), "host");
+        let is_question = |remedy: &Remedy| remedy.way == RemedyKind::Ask;
         let asks = self.findings.iter().filter_map(|it| it.remedy.as_ref()).any(is_question);
         let tried = if asks { "All other advice" } else { "All advice" };
         format!("Checked {nodes} on {hosts}. {tried} was tested in simulation.")
@@ -154,7 +154,7 @@ fn wrapped(out: &mut dyn Write, mark: &str, text: &str) -> io::Result<()> {
 }
 
 /// Writes a shell command, wrapping long lines with backslash continuations.
-fn typed(out: &mut dyn Write, indent: &str, command: &str) -> io::Result<()> {
+fn write_command(out: &mut dyn Write, indent: &str, command: &str) -> io::Result<()> {
     let mut line = indent.to_owned();
     let mut is_new = true;
     for word in command.split(' ') {

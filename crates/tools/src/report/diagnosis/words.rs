@@ -1,8 +1,8 @@
 //! The messages that describe each problem and its fix.
 
-use crate::diagnosis::{Finding, Trouble, Way};
+use crate::diagnosis::{Finding, Problem, RemedyKind};
 use crate::report::diagnosis::DiagnosisReport;
-use crate::report::words::{capital, listed};
+use crate::report::words::{capitalize, join_names};
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 use sim_store::slot::SlotSet;
@@ -11,28 +11,28 @@ use sim_store::slot::SlotSet;
 const RANGES_MAX: usize = 4;
 
 /// Returns the stable identifier of a problem, as used in JSON output.
-pub(super) fn kind(trouble: &Trouble) -> &'static str {
+pub(super) fn kind(trouble: &Problem) -> &'static str {
     match trouble {
-        Trouble::NoMajority { .. } => "no-majority",
-        Trouble::NoHeir(_) => "no-heir",
-        Trouble::NotReplacedYet(_) => "not-replaced-yet",
-        Trouble::HeldBack(_) => "held-back",
-        Trouble::LostAddress(_) => "lost-address",
-        Trouble::Unowned(_) => "unowned-slots",
-        Trouble::Suspected { .. } => "suspected",
-        Trouble::CutLink { .. } => "cut-link",
-        Trouble::TwoOwners { .. } => "two-owners",
-        Trouble::Stranger { .. } => "unknown-nodes",
-        Trouble::OpenSlots(_) => "open-slots",
-        Trouble::OneHost(_) => "one-host",
-        Trouble::FewMasters(_) => "few-masters",
-        Trouble::MastersOnOneHost { .. } => "masters-on-one-host",
-        Trouble::NoReplica(_) => "no-replica",
-        Trouble::NoFailover(_) => "no-failover",
-        Trouble::ReplicasOnItsHost(_) => "replicas-on-its-host",
-        Trouble::Down(_) => "down",
-        Trouble::Empty(_) => "masters-without-slots",
-        Trouble::Leftovers(_) => "leftovers",
+        Problem::NoMajority { .. } => "no-majority",
+        Problem::NoHeir(_) => "no-heir",
+        Problem::NotReplacedYet(_) => "not-replaced-yet",
+        Problem::HeldBack(_) => "held-back",
+        Problem::LostAddress(_) => "lost-address",
+        Problem::Unowned(_) => "unowned-slots",
+        Problem::Suspected { .. } => "suspected",
+        Problem::CutLink { .. } => "cut-link",
+        Problem::TwoOwners { .. } => "two-owners",
+        Problem::Stranger { .. } => "unknown-nodes",
+        Problem::OpenSlots(_) => "open-slots",
+        Problem::OneHost(_) => "one-host",
+        Problem::FewMasters(_) => "few-masters",
+        Problem::MastersOnOneHost { .. } => "masters-on-one-host",
+        Problem::NoReplica(_) => "no-replica",
+        Problem::NoFailover(_) => "no-failover",
+        Problem::ReplicasOnItsHost(_) => "replicas-on-its-host",
+        Problem::Down(_) => "down",
+        Problem::Empty(_) => "masters-without-slots",
+        Problem::Leftovers(_) => "leftovers",
     }
 }
 
@@ -45,71 +45,71 @@ fn slots(slots: &SlotSet) -> String {
     let runs: Vec<String> = runs.collect();
     match runs.len() {
         1 if slots.len() == 1 => format!("slot {}", runs[0]),
-        0..=RANGES_MAX => format!("slots {}", listed(&runs)),
+        0..=RANGES_MAX => format!("slots {}", join_names(&runs)),
         _ => format!("{} slots", slots.len()),
     }
 }
 
 impl DiagnosisReport<'_> {
     fn names(&self, ids: &[NodeId]) -> String {
-        listed(&ids.iter().map(|id| self.diagnosis.name(*id)).collect::<Vec<_>>())
+        join_names(&ids.iter().map(|id| self.diagnosis.name(*id)).collect::<Vec<_>>())
     }
 
     fn slots_of(&self, ids: &[NodeId]) -> SlotSet {
         let mut all = SlotSet::default();
         let nodes = ids.iter().filter_map(|id| self.diagnosis.node(*id));
-        nodes.filter_map(|node| node.slots()).for_each(|slots| all.unite(slots));
+        nodes.filter_map(|node| node.slots()).for_each(|slots| all.union_with(slots));
         all
     }
 
     /// Returns the nodes and slots affected by a problem.
-    pub(super) fn concerned(&self, trouble: &Trouble) -> (Vec<NodeId>, SlotSet) {
+    pub(super) fn affected(&self, trouble: &Problem) -> (Vec<NodeId>, SlotSet) {
         let with_slots = |ids: &[NodeId]| (ids.to_vec(), self.slots_of(ids));
         match trouble {
-            Trouble::NoMajority { down: ids, .. }
-            | Trouble::MastersOnOneHost { masters: ids, .. }
-            | Trouble::FewMasters(ids)
-            | Trouble::NotReplacedYet(ids)
-            | Trouble::HeldBack(ids)
-            | Trouble::NoFailover(ids)
-            | Trouble::NoReplica(ids) => with_slots(ids),
-            Trouble::NoHeir(masters) => with_slots(&self.diagnosis.with_dead_replicas(masters)),
-            Trouble::LostAddress(id) | Trouble::ReplicasOnItsHost(id) => with_slots(&[*id]),
-            Trouble::Unowned(slots) => (Vec::new(), slots.clone()),
-            Trouble::TwoOwners { slots, claims } => {
+            Problem::NoMajority { down: ids, .. }
+            | Problem::MastersOnOneHost { masters: ids, .. }
+            | Problem::FewMasters(ids)
+            | Problem::NotReplacedYet(ids)
+            | Problem::HeldBack(ids)
+            | Problem::NoFailover(ids)
+            | Problem::NoReplica(ids) => with_slots(ids),
+            Problem::NoHeir(masters) => with_slots(&self.diagnosis.with_dead_replicas(masters)),
+            Problem::LostAddress(id) | Problem::ReplicasOnItsHost(id) => with_slots(&[*id]),
+            Problem::Unowned(slots) => (Vec::new(), slots.clone()),
+            Problem::TwoOwners { slots, claims } => {
                 (claims.iter().map(|(owner, _)| *owner).collect(), slots.clone())
             }
-            Trouble::Stranger { unknown: ids, .. }
-            | Trouble::Suspected { suspects: ids, .. }
-            | Trouble::CutLink { others: ids, .. }
-            | Trouble::Down(ids)
-            | Trouble::Empty(ids)
-            | Trouble::Leftovers(ids) => (ids.clone(), SlotSet::default()),
-            Trouble::OpenSlots(moves) => {
+            Problem::Stranger { unknown: ids, .. }
+            | Problem::Suspected { suspects: ids, .. }
+            | Problem::CutLink { others: ids, .. }
+            | Problem::Down(ids)
+            | Problem::Empty(ids)
+            | Problem::Leftovers(ids) => (ids.clone(), SlotSet::default()),
+            Problem::OpenSlots(moves) => {
                 let mut nodes: Vec<NodeId> =
                     moves.iter().flat_map(|it| [it.from, it.to]).flatten().collect();
                 nodes.sort_unstable();
                 nodes.dedup();
                 (nodes, moves.iter().map(|it| it.slot).collect())
             }
-            Trouble::OneHost(_) => (Vec::new(), SlotSet::default()),
+            Problem::OneHost(_) => (Vec::new(), SlotSet::default()),
         }
     }
 
-    pub(in crate::report) fn trouble(&self, trouble: &Trouble) -> String {
-        let (ids, all) = self.concerned(trouble);
+    pub(in crate::report) fn trouble(&self, trouble: &Problem) -> String {
+        let (ids, all) = self.affected(trouble);
         let (names, slots) = (self.names(&ids), slots(&all));
         let is_one = ids.len() == 1;
         let (is, has) = if is_one { ("is", "has") } else { ("are", "have") };
         let are_slots = if all.len() == 1 { "is" } else { "are" };
         match trouble {
-            Trouble::NoMajority { down, of } => format!(
+            Problem::NoMajority { down, of } => format!(
                 "{} {are_slots} unavailable: {names} {is} down. With {} of {of} slot-owning \
                     masters left, there is no quorum for a failover.",
-                capital(&slots),
+                capitalize(&slots),
                 of - down.len()
             ),
-            Trouble::NoHeir(masters) => {
+            Problem::NoHeir(masters) => {
                 // The output of `redis-cli --cluster check` does not show which unreachable node is
                 // the master.
                 let why = match (masters.len(), ids.len() - masters.len()) {
@@ -118,23 +118,23 @@ impl DiagnosisReport<'_> {
                     (1, _) => " (a master and its replicas)".to_owned(),
                     (masters, _) => format!(" ({masters} masters and their replicas)"),
                 };
-                format!("{} {are_slots} unavailable: {names} {is} down{why}.", capital(&slots))
+                format!("{} {are_slots} unavailable: {names} {is} down{why}.", capitalize(&slots))
             }
-            Trouble::NotReplacedYet(_) => format!(
+            Problem::NotReplacedYet(_) => format!(
                 "{} {are_slots} unavailable: {names} {is} down, and no replica has been promoted yet.",
-                capital(&slots)
+                capitalize(&slots)
             ),
-            Trouble::HeldBack(masters) => format!(
+            Problem::HeldBack(masters) => format!(
                 "{} {are_slots} unavailable: {names} {is} down, and {}.",
-                capital(&slots),
-                self.never_by_itself(masters)
+                capitalize(&slots),
+                self.describe_nofailover(masters)
             ),
-            Trouble::NoFailover(masters) => format!(
+            Problem::NoFailover(masters) => format!(
                 "{}: if {}{names} fails, its slots stay unavailable until you intervene.",
-                self.never_by_itself(masters),
+                self.describe_nofailover(masters),
                 if is_one { "" } else { "one of " }
             ),
-            Trouble::LostAddress(_) => {
+            Problem::LostAddress(_) => {
                 let served = if all.is_empty() {
                     String::new()
                 } else {
@@ -142,22 +142,22 @@ impl DiagnosisReport<'_> {
                 };
                 format!("The queried node has lost the address of {names}{served}.")
             }
-            Trouble::Unowned(_) => format!(
+            Problem::Unowned(_) => format!(
                 "{} {are_slots} unavailable: no node owns {}. Unless \
                     cluster-require-full-coverage is set to no, the whole cluster returns \
                     CLUSTERDOWN.",
-                capital(&slots),
+                capitalize(&slots),
                 if all.len() == 1 { "it" } else { "them" }
             ),
-            Trouble::TwoOwners { claims, .. } => {
-                let claim = |(owner, believers): &(NodeId, Vec<String>)| {
-                    let says = if believers.len() == 1 { "reports" } else { "report" };
-                    format!("{} {says} {}", listed(believers), self.diagnosis.name(*owner))
+            Problem::TwoOwners { claims, .. } => {
+                let claim = |(owner, reporters): &(NodeId, Vec<String>)| {
+                    let verb = if reporters.len() == 1 { "reports" } else { "report" };
+                    format!("{} {verb} {}", join_names(reporters), self.diagnosis.name(*owner))
                 };
                 let claims: Vec<String> = claims.iter().map(claim).collect();
                 format!("The nodes disagree on the owner of {slots}: {}.", claims.join("; "))
             }
-            Trouble::Suspected { asked, suspects } => {
+            Problem::Suspected { asked, suspects } => {
                 let them = if is_one { "it" } else { "them" };
                 let then = match self.are_half_of_the_masters(suspects) {
                     true => "Either the queried node is isolated, or the masters have lost quorum."
@@ -166,17 +166,17 @@ impl DiagnosisReport<'_> {
                         format!("If other nodes can still reach {them}, this is not an outage.")
                     }
                 };
-                format!("{} cannot reach {names} (flagged `fail?`). {then}", self.asked(*asked))
+                format!("{} cannot reach {names} (flagged `fail?`). {then}", self.source_name(*asked))
             }
-            Trouble::CutLink { asked, .. } => format!(
+            Problem::CutLink { asked, .. } => format!(
                 "{} cannot reach {names} (flagged `fail?`), but other nodes can, which points \
                     to a broken link.",
-                self.asked(*asked)
+                self.source_name(*asked)
             ),
-            Trouble::Stranger { asked, .. } => {
-                format!("{} is missing {names} from its node table, unlike other nodes.", self.asked(*asked))
+            Problem::Stranger { asked, .. } => {
+                format!("{} is missing {names} from its node table, unlike other nodes.", self.source_name(*asked))
             }
-            Trouble::OpenSlots(moves) => {
+            Problem::OpenSlots(moves) => {
                 let one = moves.first().map(|it| (it.from, it.to));
                 let name = |id: NodeId| self.diagnosis.name(id);
                 let way = match one.filter(|way| moves.iter().all(|it| (it.from, it.to) == *way)) {
@@ -187,20 +187,20 @@ impl DiagnosisReport<'_> {
                 };
                 format!("The migration of {slots}{way} is unfinished, so clients may get extra redirects.")
             }
-            Trouble::OneHost(host) => {
+            Problem::OneHost(host) => {
                 format!("All nodes are on host {host}: if it fails, the whole cluster goes down.")
             }
-            Trouble::FewMasters(_) if is_one => {
+            Problem::FewMasters(_) if is_one => {
                 format!(
                     "Only {names} owns slots: if it fails, no master is left to vote for a failover."
                 )
             }
-            Trouble::FewMasters(_) => {
+            Problem::FewMasters(_) => {
                 format!(
                     "Only {names} own slots: if one fails, the other cannot form a quorum for a failover."
                 )
             }
-            Trouble::MastersOnOneHost { masters, of, .. } => {
+            Problem::MastersOnOneHost { masters, of, .. } => {
                 let on = masters.first().and_then(|id| self.diagnosis.node(*id));
                 let host = on.map_or_else(String::new, |node| node.host());
                 format!(
@@ -209,23 +209,23 @@ impl DiagnosisReport<'_> {
                     masters.len()
                 )
             }
-            Trouble::NoReplica(_) => {
-                let (replica, dies) =
+            Problem::NoReplica(_) => {
+                let (replica, fails) =
                     if is_one { ("replica", "it fails") } else { ("replicas", "one of them fails") };
                 let running = if self.diagnosis.may_hide_replicas() { "running " } else { "" };
-                format!("{names} {has} no {running}{replica}: if {dies}, its slots become unavailable.")
+                format!("{names} {has} no {running}{replica}: if {fails}, its slots become unavailable.")
             }
-            Trouble::ReplicasOnItsHost(_) => {
+            Problem::ReplicasOnItsHost(_) => {
                 format!(
                     "{names} and all of its replicas share a host: if that host fails, {slots} \
                         will be unavailable."
                 )
             }
-            Trouble::Down(ids) => self.down(ids),
-            Trouble::Empty(_) => format!(
+            Problem::Down(ids) => self.describe_down(ids),
+            Problem::Empty(_) => format!(
                 "{names} {has} no slots. Masters without slots hold no data and do not vote in failovers."
             ),
-            Trouble::Leftovers(_) => {
+            Problem::Leftovers(_) => {
                 format!(
                     "{names} {is} still listed, although {} not part of the cluster (in \
                         handshake, without an address, or replaced).",
@@ -236,14 +236,14 @@ impl DiagnosisReport<'_> {
     }
 
     /// Describes the replicas of `masters` that have automatic failover disabled.
-    fn never_by_itself(&self, masters: &[NodeId]) -> String {
+    fn describe_nofailover(&self, masters: &[NodeId]) -> String {
         let replicas = self.diagnosis.held_back(masters);
         let has = if replicas.len() == 1 { "has" } else { "have" };
         format!("{} {has} automatic failover disabled (`nofailover`)", self.names(&replicas))
     }
 
     /// Returns the display name of the node that produced a listing.
-    fn asked(&self, id: Option<NodeId>) -> String {
+    fn source_name(&self, id: Option<NodeId>) -> String {
         id.map_or("One of the nodes".to_owned(), |id| self.diagnosis.name(id))
     }
 
@@ -253,26 +253,26 @@ impl DiagnosisReport<'_> {
     }
 
     /// Describes failed nodes that own no slots, and names any masters left without a replica.
-    fn down(&self, ids: &[NodeId]) -> String {
+    fn describe_down(&self, ids: &[NodeId]) -> String {
         let nodes = &self.diagnosis.cluster().nodes;
-        let is_bare = |master: &NodeId| {
+        let has_no_replica = |master: &NodeId| {
             !nodes.iter().any(|node| node.master() == Some(*master) && node.is_up)
         };
         let masters = ids.iter().filter_map(|id| self.diagnosis.node(*id)?.master());
-        let mut bare: Vec<NodeId> = masters.filter(is_bare).collect();
-        bare.dedup();
+        let mut unprotected: Vec<NodeId> = masters.filter(has_no_replica).collect();
+        unprotected.dedup();
         let is = if ids.len() == 1 { "is" } else { "are" };
         let names = self.names(ids);
-        match bare.len() {
+        match unprotected.len() {
             0 => format!("{names} {is} down. No slots are affected."),
-            1 => format!("{names} {is} down, which leaves {} without a replica.", self.names(&bare)),
-            _ => format!("{names} {is} down, which leaves {} without replicas.", self.names(&bare)),
+            1 => format!("{names} {is} down, which leaves {} without a replica.", self.names(&unprotected)),
+            _ => format!("{names} {is} down, which leaves {} without replicas.", self.names(&unprotected)),
         }
     }
 
     /// Returns the advice for a finding. The remedy's commands, if any, are printed after it.
     pub(in crate::report) fn advice(&self, finding: &Finding) -> String {
-        let (ids, _) = self.concerned(&finding.trouble);
+        let (ids, _) = self.affected(&finding.trouble);
         let is_one = ids.len() == 1;
         let (it, is) = if is_one { ("it", "is") } else { ("them", "are") };
         if let Some(error) = &finding.error {
@@ -280,62 +280,62 @@ impl DiagnosisReport<'_> {
         }
         let Some(remedy) = &finding.remedy else {
             return match finding.trouble {
-                Trouble::OneHost(_) => String::new(),
-                Trouble::CutLink { .. } => {
+                Problem::OneHost(_) => String::new(),
+                Problem::CutLink { .. } => {
                     "Check that the nodes can reach each other's bus ports (port + 10000).".to_owned()
                 }
                 _ => "None of the fixes tried in simulation resolved this.".to_owned(),
             };
         };
         let text = match (remedy.way, &finding.trouble) {
-            (Way::Wait, Trouble::NotReplacedYet(_)) if remedy.commands.is_empty() => {
+            (RemedyKind::Wait, Problem::NotReplacedYet(_)) if remedy.commands.is_empty() => {
                 "Check again in a minute: failover should happen automatically."
             }
-            (Way::Wait, Trouble::NotReplacedYet(_)) => {
+            (RemedyKind::Wait, Problem::NotReplacedYet(_)) => {
                 "Check again in a minute: failover should happen automatically. If it does not, run:"
             }
-            (Way::Wait, _) if remedy.commands.is_empty() => {
+            (RemedyKind::Wait, _) if remedy.commands.is_empty() => {
                 "Check again in a minute: connected nodes converge on their own. If they still \
                     disagree, check that they can reach each other's bus ports (port + 10000)."
             }
-            (Way::Wait, _) => {
+            (RemedyKind::Wait, _) => {
                 "Check again in a minute: connected nodes converge on their own. If they still \
                     disagree, check that they can reach each other's bus ports (port + 10000), \
                     then bump the owner's config epoch:"
             }
-            (Way::Ask, Trouble::NoReplica(_)) => {
+            (RemedyKind::Ask, Problem::NoReplica(_)) => {
                 "This listing omits replicas that are down. Run CLUSTER NODES to see them:"
             }
-            (Way::Ask, _) => {
+            (RemedyKind::Ask, _) => {
                 "Before changing anything, get a listing from another node and pass both to `sim diagnose`:"
             }
-            (Way::Claim, _) => "Bump the owner's config epoch so that its claim wins:",
-            (Way::Start, Trouble::NoReplica(_)) => {
+            (RemedyKind::Claim, _) => "Bump the owner's config epoch so that its claim wins:",
+            (RemedyKind::Start, Problem::NoReplica(_)) => {
                 "Restart the failed masters, which will rejoin as replicas."
             }
-            (Way::Start, _) => return format!("Restart {it}."),
-            (Way::TakeOver, _) => {
+            (RemedyKind::Start, _) => return format!("Restart {it}."),
+            (RemedyKind::TakeOver, _) => {
                 return format!(
                     "If {} {is} really down and not just partitioned, force a takeover:",
                     if is_one { "it" } else { "they" }
                 );
             }
-            (Way::Promote, _) => return format!("Restart {it}, or promote a replica:"),
-            (Way::Allow, _) => "If this is unintended, enable failover, and update redis.conf to match:",
-            (Way::Fix, _) => "Repair this with redis-cli:",
-            (Way::AddSlots, _) => "Assign the unowned slots to a master. This does not restore any lost keys:",
-            (Way::Meet, _) => "Connect the nodes with CLUSTER MEET:",
-            (Way::FailOver, _) => "Move masters to other hosts with a manual failover, which needs no downtime:",
-            (Way::Replicate, Trouble::ReplicasOnItsHost(_)) => "Swap the masters of two replicas:",
-            (Way::Replicate, Trouble::NoReplica(_)) => {
+            (RemedyKind::Promote, _) => return format!("Restart {it}, or promote a replica:"),
+            (RemedyKind::Allow, _) => "If this is unintended, enable failover, and update redis.conf to match:",
+            (RemedyKind::Fix, _) => "Repair this with redis-cli:",
+            (RemedyKind::AddSlots, _) => "Assign the unowned slots to a master. This does not restore any lost keys:",
+            (RemedyKind::Meet, _) => "Connect the nodes with CLUSTER MEET:",
+            (RemedyKind::FailOver, _) => "Move masters to other hosts with a manual failover, which needs no downtime:",
+            (RemedyKind::Replicate, Problem::ReplicasOnItsHost(_)) => "Swap the masters of two replicas:",
+            (RemedyKind::Replicate, Problem::NoReplica(_)) => {
                 "Use spare nodes as replicas:"
             }
-            (Way::Replicate, _) => return format!("Attach {it} to a master:"),
-            (Way::AddNode, _) => "Start an empty node on another host, and add it as a replica:",
-            (Way::Rebalance, Trouble::FewMasters(_)) => "Rebalance slots onto the empty masters:",
-            (Way::Rebalance, _) => return format!("Rebalance slots onto {it}:"),
-            (Way::AddMaster, _) => "Start an empty node on another host, and move slots to it:",
-            (Way::Forget, _) => return format!("Remove {it} from every node with CLUSTER FORGET:"),
+            (RemedyKind::Replicate, _) => return format!("Attach {it} to a master:"),
+            (RemedyKind::AddNode, _) => "Start an empty node on another host, and add it as a replica:",
+            (RemedyKind::Rebalance, Problem::FewMasters(_)) => "Rebalance slots onto the empty masters:",
+            (RemedyKind::Rebalance, _) => return format!("Rebalance slots onto {it}:"),
+            (RemedyKind::AddMaster, _) => "Start an empty node on another host, and move slots to it:",
+            (RemedyKind::Forget, _) => return format!("Remove {it} from every node with CLUSTER FORGET:"),
         };
         text.to_owned()
     }

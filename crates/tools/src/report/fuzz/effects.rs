@@ -3,7 +3,7 @@
 use std::io;
 
 use crate::fuzz::effects::{RuleEffect, RuleEffects};
-use sim_scenario::units::several;
+use sim_scenario::units::plural;
 
 /// Writes the table, omitting rule changes that had no effect.
 ///
@@ -11,11 +11,11 @@ use sim_scenario::units::several;
 /// Fails if writing to `out` fails.
 pub fn write(effects: &RuleEffects, out: &mut dyn io::Write) -> io::Result<()> {
     let RuleEffects { plans, breaches, effects } = effects;
-    let plans = several(*plans as usize, "test case");
+    let plans = plural(*plans as usize, "test case");
     writeln!(
         out,
         "{plans}, {} (each kind counted once per test case)",
-        breaches_text(*breaches)
+        violation_count(*breaches)
     )?;
     writeln!(
         out,
@@ -33,6 +33,6 @@ pub fn write(effects: &RuleEffects, out: &mut dyn io::Write) -> io::Result<()> {
     Ok(())
 }
 
-fn breaches_text(count: u64) -> String {
-    several(count as usize, "violation")
+fn violation_count(count: u64) -> String {
+    plural(count as usize, "violation")
 }

@@ -1,6 +1,6 @@
 //! Formats the results of a fuzzing campaign as text.
 
-mod account;
+mod explanation;
 pub mod effects;
 pub mod page;
 pub mod replay;
@@ -9,14 +9,14 @@ use std::io;
 use std::path::Path;
 
 use crate::fuzz::campaign::Finding;
-use crate::fuzz::cause::{BreachCause, RuleChange};
+use crate::fuzz::cause::{ViolationCause, RuleChange};
 use crate::fuzz::kind::FaultKind;
 use crate::fuzz::known::Weakness;
 use crate::fuzz::legacy;
-use crate::fuzz::reached::RuleHit;
+use crate::fuzz::coverage::RuleHit;
 use crate::fuzz::tally::Tally;
 use sim_engine::invariants;
-use sim_scenario::units::{human, several};
+use sim_scenario::units::{human, plural};
 use sim_store::time::Span;
 
 #[derive(Debug)]
@@ -39,15 +39,15 @@ impl FuzzReport<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn write(&self, folder: Option<&Path>, out: &mut dyn io::Write) -> io::Result<()> {
-        writeln!(out, "{}", numbers(self.tally, self.findings))?;
+        writeln!(out, "{}", summary(self.tally, self.findings))?;
         for finding in self.findings {
             writeln!(out)?;
             self.finding(finding, folder, out)?;
         }
         writeln!(out)?;
         self.writes(out)?;
-        self.rivals(out)?;
-        self.silence(out)
+        self.split_brain(out)?;
+        self.coverage_gaps(out)
     }
 
     /// Reports lost writes. Replication is asynchronous, so a lost write is not always a violation.
@@ -64,13 +64,13 @@ impl FuzzReport<'_> {
     }
 
     /// Reports how long two masters served the same slots, which the protocol does not rule out.
-    fn rivals(&self, out: &mut dyn io::Write) -> io::Result<()> {
+    fn split_brain(&self, out: &mut dyn io::Write) -> io::Result<()> {
         let twice = self.tally.served_twice;
         if twice.plans == 0 {
             return Ok(());
         }
         let longest = human(Span(twice.longest_us));
-        let plans = several(twice.plans as usize, "test case");
+        let plans = plural(twice.plans as usize, "test case");
         writeln!(out, "two masters served the same slots in {plans}, for up to {longest}")
     }
 
@@ -81,7 +81,7 @@ impl FuzzReport<'_> {
         out: &mut dyn io::Write,
     ) -> io::Result<()> {
         let hits = self.tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
-        let hits = several(hits as usize, "test case");
+        let hits = plural(hits as usize, "test case");
         writeln!(out, "{} ({hits})", finding.signature)?;
         for line in origin(finding) {
             writeln!(out, "  {line}")?;
@@ -93,7 +93,7 @@ impl FuzzReport<'_> {
                 writeln!(out, "  sim run {}", path.display())
             }
             None => {
-                let text = replay::told(&finding.shrunk.file, &finding.signature);
+                let text = replay::annotated(&finding.shrunk.file, &finding.signature);
                 text.lines()
                     .try_for_each(|line| writeln!(out, "{}", format!("    {line}").trim_end()))
             }
@@ -101,16 +101,16 @@ impl FuzzReport<'_> {
     }
 
     /// Reports coverage gaps, so that an absence of findings is not mistaken for safety.
-    fn silence(&self, out: &mut dyn io::Write) -> io::Result<()> {
+    fn coverage_gaps(&self, out: &mut dyn io::Write) -> io::Result<()> {
         let done = |kind: &FaultKind| self.tally.kinds.contains_key(&kind.in_a_script());
         let never: Vec<&str> =
             FaultKind::all().filter(|kind| !done(kind)).map(FaultKind::name).collect();
         if !never.is_empty() {
             writeln!(out, "faults never injected: {}", never.join(", "))?;
         }
-        let reached = |turn: &RuleHit| self.tally.reached.contains_key(turn);
-        for turn in RuleHit::ALL.iter().filter(|turn| !reached(turn)) {
-            writeln!(out, "never reached: {turn}")?;
+        let reached = |hit: &RuleHit| self.tally.reached.contains_key(hit);
+        for hit in RuleHit::ALL.iter().filter(|hit| !reached(hit)) {
+            writeln!(out, "never reached: {hit}")?;
         }
         let untested: Vec<&str> = self.tally.untested().map(|invariant| invariant.name()).collect();
         if !untested.is_empty() {
@@ -121,65 +121,65 @@ impl FuzzReport<'_> {
 }
 
 /// Returns the summary line with the counts of test cases and findings.
-fn numbers(tally: &Tally, findings: &[Finding]) -> String {
-    let plans = several(tally.plans as usize, "test case");
-    let all = several(findings.len(), "finding");
+fn summary(tally: &Tally, findings: &[Finding]) -> String {
+    let plans = plural(tally.plans as usize, "test case");
+    let all = plural(findings.len(), "finding");
     let new = findings.iter().filter(|finding| is_new(finding)).count();
     let known = findings.iter().filter(|finding| Weakness::of(finding).is_some()).count();
-    let remedies = match findings.len() - new - known {
+    let side_effects = match findings.len() - new - known {
         0 => String::new(),
         others => format!(", {others} caused by fixes"),
     };
-    format!("{plans}, {all}: {new} new, {known} known{remedies}")
+    format!("{plans}, {all}: {new} new, {known} known{side_effects}")
 }
 
 /// Returns true if the finding is neither a known weakness nor a side effect of the known fixes.
 fn is_new(finding: &Finding) -> bool {
-    Weakness::of(finding).is_none() && !matches!(finding.cause, BreachCause::SideEffect(_))
+    Weakness::of(finding).is_none() && !matches!(finding.cause, ViolationCause::SideEffect(_))
 }
 
 /// Describes the cause of a finding and the affected versions, one sentence per line.
 fn origin(finding: &Finding) -> Vec<String> {
     let Finding { cause, shrunk, also, .. } = finding;
     let rule = |change: RuleChange| {
-        let has = if change.has { "enabling" } else { "disabling" };
+        let action = if change.has { "enabling" } else { "disabling" };
         match change.versions()[..] {
-            [] => format!("fixed by {has} `{}`; no version has this change", change.rule.name()),
+            [] => format!("fixed by {action} `{}`; no version has this change", change.rule.name()),
             ref versions => {
-                format!("fixed by {has} `{}`, as in {}", change.rule.name(), list(versions))
+                format!("fixed by {action} `{}`, as in {}", change.rule.name(), list(versions))
             }
         }
     };
     let mut lines = match cause {
-        BreachCause::Known(weakness) => {
+        ViolationCause::Known(weakness) => {
             let known = format!("known: {} ({})", weakness.name, weakness.link);
             std::iter::once(known).chain(weakness.ends.map(rule)).collect()
         }
-        BreachCause::Several(weaknesses) => {
-            let told = |weakness: &&Weakness| format!("  {} ({})", weakness.name, weakness.link);
+        ViolationCause::Several(weaknesses) => {
+            let describe = |weakness: &&Weakness| format!("  {} ({})", weakness.name, weakness.link);
             let ends = weaknesses.iter().filter_map(|weakness| weakness.ends);
             let ends: Vec<String> = ends.map(|change| change.to_string()).collect();
             let known = "known: any one of these weaknesses can cause the violation".to_owned();
             let ends = format!("fixed by combining {}", ends.join(" "));
-            std::iter::once(known).chain(weaknesses.iter().map(told)).chain([ends]).collect()
+            std::iter::once(known).chain(weaknesses.iter().map(describe)).chain([ends]).collect()
         }
-        BreachCause::Rule(change) => vec![format!("new: {}", rule(*change))],
-        BreachCause::Unknown if shrunk.versions.is_empty() => {
+        ViolationCause::Rule(change) => vec![format!("new: {}", rule(*change))],
+        ViolationCause::Unknown if shrunk.versions.is_empty() => {
             vec!["new: too rare to determine the cause".to_owned()]
         }
-        BreachCause::Unknown => vec!["new: no single rule change fixes it".to_owned()],
-        BreachCause::Defect(defect) => vec![format!("caused by the injected defect `{}`", defect.name())],
-        BreachCause::SideEffect(Some(change)) => {
-            let was = if change.has { "disabling" } else { "enabling" };
+        ViolationCause::Unknown => vec!["new: no single rule change fixes it".to_owned()],
+        ViolationCause::Defect(defect) => vec![format!("caused by the injected defect `{}`", defect.name())],
+        ViolationCause::SideEffect(Some(change)) => {
+            let action = if change.has { "disabling" } else { "enabling" };
             let remedy = change.rule.name();
-            vec![format!("side effect of a fix: caused by {was} `{remedy}`")]
+            vec![format!("side effect of a fix: caused by {action} `{remedy}`")]
         }
-        BreachCause::SideEffect(None) => {
+        ViolationCause::SideEffect(None) => {
             vec!["side effect of several fixes in combination".to_owned()]
         }
-        BreachCause::Altered(change) => {
-            let was = if change.has { "disabling" } else { "enabling" };
-            vec![format!("new: caused by {was} `{}`", change.rule.name())]
+        ViolationCause::Altered(change) => {
+            let action = if change.has { "disabling" } else { "enabling" };
+            vec![format!("new: caused by {action} `{}`", change.rule.name())]
         }
     };
     if !shrunk.versions.is_empty() {

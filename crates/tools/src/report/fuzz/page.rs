@@ -5,10 +5,10 @@ use std::fmt::Write as _;
 use crate::fuzz::campaign::Finding;
 use crate::fuzz::tally::Tally;
 use crate::report::fuzz::replay::{self, Replay};
-use crate::report::fuzz::{is_new, numbers, origin};
+use crate::report::fuzz::{is_new, summary, origin};
 use sim_engine::invariants::InvariantKind;
 use sim_runner::report::xml::Escaped;
-use sim_scenario::units::several;
+use sim_scenario::units::plural;
 
 const STYLE: &str = "
 :root { color-scheme: light dark; font: 1rem/1.5 system-ui, sans-serif; }
@@ -32,19 +32,19 @@ pub fn page(tally: &Tally, findings: &[Finding]) -> String {
          <meta name=\"viewport\" content=\"width=device-width\"><title>sim fuzz report</title>\
          <style>{STYLE}</style></head><body>\n<h1>sim fuzz report</h1>\n\
          <p>{}</p>\n{}",
-        numbers(tally, findings),
+        summary(tally, findings),
         growth(tally)
     );
     for (kind, heading) in [
         (InvariantKind::Safety, "Safety violations"),
         (InvariantKind::Liveness, "Liveness violations"),
     ] {
-        let mut some: Vec<&Finding> =
+        let mut section: Vec<&Finding> =
             findings.iter().filter(|finding| finding.signature.invariant.kind() == kind).collect();
-        some.sort_by_key(|finding| !is_new(finding));
-        if !some.is_empty() {
+        section.sort_by_key(|finding| !is_new(finding));
+        if !section.is_empty() {
             let _ = writeln!(out, "<h2>{heading}</h2>");
-            some.into_iter().for_each(|finding| entry(&mut out, tally, finding));
+            section.into_iter().for_each(|finding| entry(&mut out, tally, finding));
         }
     }
     out.push_str("</body></html>\n");
@@ -59,7 +59,7 @@ fn entry(out: &mut String, tally: &Tally, finding: &Finding) {
         out,
         "<details><summary><strong>{}</strong> ({}, shrunk from seed {})",
         Escaped(&finding.signature.to_string()),
-        several(hits as usize, "test case"),
+        plural(hits as usize, "test case"),
         finding.seed.0
     );
     for line in origin(finding) {
@@ -85,7 +85,7 @@ fn growth(tally: &Tally) -> String {
         format!("{:.1},{:.1} {:.1},{:.1}", x(seed), y(count), x(seed), y(count + 1))
     });
     let points: Vec<String> = steps.collect();
-    let kinds = several(first.len(), "distinct violation");
+    let kinds = plural(first.len(), "distinct violation");
     format!(
         "<figure><svg viewBox=\"-4 -16 808 184\" role=\"img\" aria-label=\"Distinct violations by seed\">\
          <polyline points=\"{}\"/><text x=\"0\" y=\"-4\">{kinds}</text></svg>\
@@ -102,7 +102,7 @@ mod tests {
     use sim_engine::invariants::Invariant;
 
     #[test]
-    fn each_way_is_a_step_at_its_first_seed() {
+    fn chart_steps_at_each_first_seed() {
         let mut tally = Tally { plans: 11, ..Tally::default() };
         for (way, first) in [("one", 0), ("two", 5)] {
             let signature = Signature { invariant: Invariant::OneVotePerEpoch, way: way.into() };

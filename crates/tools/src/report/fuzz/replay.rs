@@ -3,7 +3,7 @@
 use crate::fuzz::Signature;
 use crate::fuzz::campaign::Finding;
 use crate::fuzz::trial;
-use crate::report::fuzz::account::Account;
+use crate::report::fuzz::explanation::ViolationExplanation;
 use crate::report::fuzz::origin;
 use sim_scenario::file::ScenarioFile;
 
@@ -22,22 +22,22 @@ pub fn text(file: &ScenarioFile) -> String {
     file.to_toml().unwrap_or_default()
 }
 
-fn account(file: &ScenarioFile, broken: &Signature) -> Account {
-    trial::load(file).map(|plan| Account::of(&plan, broken)).unwrap_or_default()
+fn explain(file: &ScenarioFile, broken: &Signature) -> ViolationExplanation {
+    trial::load(file).map(|plan| ViolationExplanation::of(&plan, broken)).unwrap_or_default()
 }
 
 /// Serialises a failing test case with a comment header that explains the violation.
 #[must_use]
-pub fn told(file: &ScenarioFile, broken: &Signature) -> String {
-    header(broken, &account(file, broken)) + &text(file)
+pub fn annotated(file: &ScenarioFile, broken: &Signature) -> String {
+    header(broken, &explain(file, broken)) + &text(file)
 }
 
 /// Returns comment lines that state the invariant, the violation and the events that led to it.
-fn header(broken: &Signature, account: &Account) -> String {
+fn header(broken: &Signature, explanation: &ViolationExplanation) -> String {
     let invariant = broken.invariant;
-    let mut header = format!("# {invariant}: {}.\n", invariant.sentence());
+    let mut header = format!("# {invariant}: {}.\n", invariant.description());
     header.push_str(&format!("# Violation: {}.\n", broken.way));
-    for line in account.why.lines() {
+    for line in explanation.why.lines() {
         header.push_str(&format!("#   {line}\n"));
     }
     header
@@ -47,8 +47,8 @@ fn header(broken: &Signature, account: &Account) -> String {
 #[must_use]
 pub fn explained(finding: &Finding, (hits, plans): (u64, u64)) -> Replay {
     let file = &finding.shrunk.file;
-    let account = account(file, &finding.signature);
-    let mut scenario = header(&finding.signature, &account);
+    let explanation = explain(file, &finding.signature);
+    let mut scenario = header(&finding.signature, &explanation);
     let seed = finding.seed.0;
     scenario.push_str(&format!(
         "# Found in {hits} of {plans} test cases. Shrunk from seed {seed} (first.toml).\n"
@@ -58,5 +58,5 @@ pub fn explained(finding: &Finding, (hits, plans): (u64, u64)) -> Replay {
         scenario.push_str(&format!("# {}{rest}.\n", first.to_uppercase()));
     }
     scenario.push_str(&text(file));
-    Replay { scenario, timeline: account.timeline }
+    Replay { scenario, timeline: explanation.timeline }
 }

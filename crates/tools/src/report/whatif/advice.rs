@@ -2,23 +2,23 @@
 
 use std::io;
 
-use crate::report::whatif::words::{AnswerPage, names, rough, share, typed, wrapped};
-use crate::report::whatif::{WhatifReport, places};
-use crate::report::words::{capital, listed};
+use crate::report::whatif::words::{WrappingWriter, names, approx_duration, share, write_command, wrapped};
+use crate::report::whatif::{WhatifReport, display_names};
+use crate::report::words::{capitalize, join_names};
 use crate::whatif::advice::{command_to, rebalance};
-use crate::whatif::{self, Advice, Spread};
+use crate::whatif::{self, Advice, SortedSample};
 use sim_engine::network::NodeNo;
-use sim_runner::story::telling::count;
+use sim_runner::story::narration::count;
 use sim_store::time::Span;
 
 impl WhatifReport<'_> {
-    pub(super) fn advice(&self, out: &mut AnswerPage<'_>) -> io::Result<()> {
-        self.answer.advice.iter().try_for_each(|advice| self.one(advice, out))
+    pub(super) fn advice(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
+        self.answer.advice.iter().try_for_each(|advice| self.write_advice(advice, out))
     }
 
-    fn one(&self, advice: &Advice, out: &mut AnswerPage<'_>) -> io::Result<()> {
+    fn write_advice(&self, advice: &Advice, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let plan = &self.answer.plan;
-        let (hosts, is, its) = self.dead();
+        let (hosts, is, its) = self.failed_nodes();
         match advice {
             Advice::TakeOver { replicas, served_after, lost } => {
                 self.promote(replicas, "cluster failover takeover", (served_after, lost), out)
@@ -49,7 +49,7 @@ impl WhatifReport<'_> {
             Advice::Start { served_after, lost, is_fine_with_aof } => {
                 let text = format!(
                     "Restart {hosts}. All slots are available again after {}.",
-                    later(served_after)
+                    median_and_worst(served_after)
                 );
                 let is_second = matches!(self.answer.advice.first(), Some(Advice::Force { .. }));
                 wrapped(out, if is_second { "Or" } else { "Do" }, &text)?;
@@ -61,13 +61,13 @@ impl WhatifReport<'_> {
                     true => format!(
                         "Without AOF, {it} {reloads} {its} last RDB snapshot and newer writes are lost."
                     ),
-                    false => format!("{} {reloads} {its} last RDB snapshot, and newer writes are lost.", capital(it)),
+                    false => format!("{} {reloads} {its} last RDB snapshot, and newer writes are lost.", capitalize(it)),
                 };
                 wrapped(out, "", &text)
             }
             Advice::ServeTheRest { served_after } => {
                 let others = share(&self.answer.plan, &self.answer.others);
-                let after = later(served_after);
+                let after = median_and_worst(served_after);
                 wrapped(
                     out,
                     "",
@@ -76,10 +76,10 @@ impl WhatifReport<'_> {
                          {after}. Run it on every node:"
                     ),
                 )?;
-                typed(out, "redis-cli config set cluster-require-full-coverage no")
+                write_command(out, "redis-cli config set cluster-require-full-coverage no")
             }
-            Advice::StartSoon(bare) => {
-                let bare = listed(&names(plan, bare));
+            Advice::StartSoon(unprotected) => {
+                let bare = join_names(&names(plan, unprotected));
                 let has = if bare.contains(" and ") { "have" } else { "has" };
                 let text = format!("Restart {hosts} soon: until then, {bare} {has} no replica.");
                 wrapped(out, "Do", &text)
@@ -90,17 +90,17 @@ impl WhatifReport<'_> {
             Advice::SpreadSlots(asked) => {
                 let text = "Rebalance the slots over all masters, so that each one can vote:";
                 wrapped(out, "Later", text)?;
-                typed(out, &rebalance(plan, *asked))
+                write_command(out, &rebalance(plan, *asked))
             }
             Advice::MoveMasters(replicas) => {
-                let several = if replicas.len() == 1 {
+                let text = if replicas.len() == 1 {
                     "Move a master to another host:"
                 } else {
                     "Move masters to other hosts:"
                 };
-                wrapped(out, "Later", several)?;
+                wrapped(out, "Later", text)?;
                 replicas.iter().try_for_each(|&replica| {
-                    typed(out, &command_to(plan, replica, "cluster failover"))
+                    write_command(out, &command_to(plan, replica, "cluster failover"))
                 })
             }
             Advice::MoveReplica(replica, host) => {
@@ -143,67 +143,67 @@ impl WhatifReport<'_> {
         &self,
         replicas: &[NodeNo],
         command: &str,
-        (served_after, lost): (&Spread<Span>, &Spread<u64>),
-        out: &mut AnswerPage<'_>,
+        (served_after, lost): (&SortedSample<Span>, &SortedSample<u64>),
+        out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
-        let (hosts, is, _) = self.dead();
-        let several = if replicas.len() == 1 { "one replica" } else { "these replicas" };
-        let text = format!("If {hosts} {is} really down and not just partitioned, promote {several}:");
+        let (hosts, is, _) = self.failed_nodes();
+        let which = if replicas.len() == 1 { "one replica" } else { "these replicas" };
+        let text = format!("If {hosts} {is} really down and not just partitioned, promote {which}:");
         wrapped(out, "Do", &text)?;
         for &replica in replicas {
-            typed(out, &command_to(&self.answer.plan, replica, command))?;
+            write_command(out, &command_to(&self.answer.plan, replica, command))?;
         }
         let follow = match self.answer.hit.len() > replicas.len() {
             true => "The other shards then fail over automatically. ",
             false => "",
         };
-        let (after, losses) = (later(served_after), losses(lost));
+        let (after, losses) = (median_and_worst(served_after), losses(lost));
         wrapped(out, "", &format!("{follow}All slots are available again after {after}, with {losses}."))
     }
 
     fn fail_over_first(
         &self,
         replicas: &[NodeNo],
-        outage: &Spread<Span>,
-        out: &mut AnswerPage<'_>,
+        outage: &SortedSample<Span>,
+        out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
         let plan = &self.answer.plan;
         let then = match outage.worst() {
             Span::ZERO => "clients then see no outage".to_owned(),
-            _ => format!("some slots are then unavailable for {}", later(outage)),
+            _ => format!("some slots are then unavailable for {}", median_and_worst(outage)),
         };
-        let (these, are) = match replicas {
+        let (these, reports) = match replicas {
             [_] => ("a replica", "it reports"),
             _ => ("replicas", "they report"),
         };
         wrapped(out, "Before", &format!("For planned maintenance, fail over to {these} first:"))?;
         for &replica in replicas {
-            typed(out, &command_to(plan, replica, "cluster failover"))?;
+            write_command(out, &command_to(plan, replica, "cluster failover"))?;
         }
-        let text = format!("Wait until {are} `master` in `redis-cli … role`; {then}.");
+        let text = format!("Wait until {reports} `master` in `redis-cli … role`; {then}.");
         wrapped(out, "", &text)
     }
 
     /// Returns the names of the failed nodes, with the matching verb and possessive pronoun.
-    fn dead(&self) -> (String, &'static str, &'static str) {
+    fn failed_nodes(&self) -> (String, &'static str, &'static str) {
         let plan = &self.answer.plan;
         let absent = plan.absent();
         let down = self.answer.down.iter().copied().filter(|node| !absent.contains(node));
-        let places = places(plan, &down.collect::<Vec<_>>());
+        let places = display_names(plan, &down.collect::<Vec<_>>());
         match places.len() {
-            1 => (listed(&places), "is", "its"),
-            _ => (listed(&places), "are", "their"),
+            1 => (join_names(&places), "is", "its"),
+            _ => (join_names(&places), "are", "their"),
         }
     }
 }
 
 /// Formats the median, followed by the worst case if it differs.
-fn later(spread: &Spread<Span>) -> String {
-    let (median, worst) = (rough(spread.median()), rough(spread.worst()));
+fn median_and_worst(spread: &SortedSample<Span>) -> String {
+    let (median, worst) = (approx_duration(spread.median()), approx_duration(spread.worst()));
     if median == worst { median } else { format!("{median} (worst case {worst})") }
 }
 
-fn losses(lost: &Spread<u64>) -> String {
+fn losses(lost: &SortedSample<u64>) -> String {
     match lost.worst() {
         0 => "no acknowledged writes lost".to_owned(),
         worst => format!("up to {} acknowledged writes lost", count(worst)),

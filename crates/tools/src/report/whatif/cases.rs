@@ -3,13 +3,13 @@
 use std::cmp::Reverse;
 use std::io::{self, Write};
 
-use crate::report::whatif::words::{AnswerPage, of_keys, paragraph, rough, share};
+use crate::report::whatif::words::{WrappingWriter, share_of_slots, paragraph, approx_duration, share};
 use crate::report::whatif::{MARKED, RUNS_FOR_P99};
-use crate::report::words::listed;
+use crate::report::words::join_names;
 use crate::whatif::{Answer, FaultOutcome, Reason, names};
 use sim_engine::network::NodeNo;
 use sim_runner::report::width::Width;
-use sim_runner::story::telling::count;
+use sim_runner::story::narration::count;
 use sim_store::time::Span;
 
 /// The number of rows shown when the table is truncated.
@@ -22,7 +22,7 @@ pub(super) const DOWN_ALREADY: &str = "Redis is already down: some slots are una
 
 /// The result of one what-if case.
 #[derive(Debug)]
-pub struct Tried {
+pub struct WhatifCaseResult {
     /// The host, zone, master or setting value that identifies the case.
     pub name: String,
     pub answer: Answer,
@@ -33,7 +33,7 @@ pub struct Tried {
 pub struct Cases<'a> {
     /// The noun for one case, such as `host`.
     pub kind: &'a str,
-    pub tried: &'a [Tried],
+    pub tried: &'a [WhatifCaseResult],
     /// An example command that shows the full report for a single case.
     pub example: String,
 }
@@ -48,39 +48,39 @@ impl Answer {
     /// Returns the most affected shards. These are the shards that never recover, if there are any.
     /// Otherwise they are the shards that were hit directly, plus the others if their outage is
     /// more than half as long.
-    pub(super) fn worst_off(&self) -> Vec<usize> {
+    pub(super) fn most_affected(&self) -> Vec<usize> {
         let unserved = self.unserved();
         if !unserved.is_empty() {
             return unserved;
         }
-        let missed = |shards: &[usize]| self.trial.outage(shards).median();
-        let others_too = missed(&self.others).times(2) > missed(&self.hit);
+        let median_outage = |shards: &[usize]| self.trial.outage(shards).median();
+        let others_too = median_outage(&self.others).times(2) > median_outage(&self.hit);
         let others = if others_too { self.others.as_slice() } else { &[] };
         self.hit.iter().chain(others).copied().collect()
     }
 
-    fn slots_out(&self) -> u64 {
-        self.worst_off().iter().map(|&shard| u64::from(self.plan.masters[shard].slots.len())).sum()
+    fn affected_slots(&self) -> u64 {
+        self.most_affected().iter().map(|&shard| u64::from(self.plan.masters[shard].slots.len())).sum()
     }
 
     /// Returns the masters that must come back to end the outage, or `None` if recovery does not
     /// depend on that.
-    pub(super) fn comes_back(&self) -> Option<Vec<NodeNo>> {
+    pub(super) fn awaited_masters(&self) -> Option<Vec<NodeNo>> {
         let Answer { plan, trial, hit, .. } = self;
         self.lasts?;
-        let missed = |node: &&NodeNo| {
+        let is_unreplaced = |node: &&NodeNo| {
             let shard = plan.masters.iter().position(|master| master.node == **node);
             shard.is_some_and(|shard| {
-                trial.outage(&[shard]).median() > Span::ZERO && trial.heir(shard).is_none()
+                trial.outage(&[shard]).median() > Span::ZERO && trial.promoted(shard).is_none()
             })
         };
-        let away: Vec<NodeNo> = self.away.iter().filter(missed).copied().collect();
+        let away: Vec<NodeNo> = self.away.iter().filter(is_unreplaced).copied().collect();
         let is_all = hit.iter().all(|&shard| away.contains(&plan.masters[shard].node));
         (is_all && !away.is_empty()).then_some(away)
     }
 
     /// Returns true if the median outage of the affected shards exceeds the node timeout.
-    pub(super) fn is_noticed(&self) -> bool {
+    pub(super) fn exceeds_node_timeout(&self) -> bool {
         self.trial.outage(&self.hit).median() > self.node_timeout()
     }
 
@@ -93,7 +93,7 @@ impl Answer {
     /// Returns true if the cluster only recovers once the failed nodes come back.
     #[must_use]
     pub fn needs_a_return(&self) -> bool {
-        self.is_survived() && self.comes_back().is_some() && self.is_noticed()
+        self.is_survived() && self.awaited_masters().is_some() && self.exceeds_node_timeout()
     }
 
     /// Returns true if all slots are available at the end of every run.
@@ -104,7 +104,7 @@ impl Answer {
 }
 
 /// Returns the simulated product and version, such as `Redis 8.10.2`.
-pub(super) fn servers(tried: &[Tried]) -> String {
+pub(super) fn servers(tried: &[WhatifCaseResult]) -> String {
     tried.first().map_or_else(String::new, |tried| tried.answer.plan.version().title())
 }
 
@@ -122,16 +122,16 @@ impl Cases<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn table_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
-        let out = &mut AnswerPage { out, width };
+        let out = &mut WrappingWriter { out, width };
         paragraph(out, &self.headline())?;
         writeln!(out)?;
-        let mut order: Vec<&Tried> = self.tried.iter().collect();
-        let harm = |tried: &&Tried| {
+        let mut order: Vec<&WhatifCaseResult> = self.tried.iter().collect();
+        let severity = |tried: &&WhatifCaseResult| {
             let answer = &tried.answer;
-            let outage = answer.trial.outage(&answer.worst_off()).median().0;
-            Reverse((!answer.is_survived(), answer.slots_out() * outage.min(1 << 40)))
+            let outage = answer.trial.outage(&answer.most_affected()).median().0;
+            Reverse((!answer.is_survived(), answer.affected_slots() * outage.min(1 << 40)))
         };
-        order.sort_by_key(harm);
+        order.sort_by_key(severity);
         let width =
             order.iter().map(|tried| tried.name.len()).max().unwrap_or(0).max(self.kind.len());
         let p99 = order.iter().all(|tried| tried.answer.trial.runs() >= RUNS_FOR_P99);
@@ -163,10 +163,10 @@ impl Cases<'_> {
         if is_down_already(self.tried) {
             return DOWN_ALREADY.to_owned();
         }
-        let those = |is_one: fn(&Answer) -> bool| -> Vec<&Tried> {
-            self.tried.iter().filter(|tried| is_one(&tried.answer)).collect()
+        let select = |predicate: fn(&Answer) -> bool| -> Vec<&WhatifCaseResult> {
+            self.tried.iter().filter(|tried| predicate(&tried.answer)).collect()
         };
-        let (stuck, waiting) = (those(|it| !it.is_survived()), those(Answer::needs_a_return));
+        let (stuck, waiting) = (select(|it| !it.is_survived()), select(Answer::needs_a_return));
         let survived = all - stuck.len() - waiting.len();
         let server = self.tried.first().map_or("Redis", |it| it.answer.plan.version().product());
         let mut text = match survived == all {
@@ -174,24 +174,24 @@ impl Cases<'_> {
             false => format!("{server} survives the loss of {survived} of {all} {kind}s."),
         };
         if !stuck.is_empty() {
-            text += &format!(" {}.", refused_without(&stuck));
+            text += &format!(" {}.", describe_outage(&stuck));
         }
         if !waiting.is_empty() {
             let back =
                 if waiting.len() == 1 { "it is back" } else { "the failed one is back" };
-            text += &format!(" {} until {back}.", refused_without(&waiting));
+            text += &format!(" {} until {back}.", describe_outage(&waiting));
         }
         text
     }
 }
 
 /// Returns a sentence such as `Without 10.0.0.3 or 10.0.0.4, all slots are unavailable`.
-fn refused_without(tried: &[&Tried]) -> String {
+fn describe_outage(tried: &[&WhatifCaseResult]) -> String {
     let names: Vec<String> = tried.iter().map(|tried| tried.name.clone()).collect();
-    let keys = tried.iter().max_by_key(|tried| tried.answer.slots_out());
+    let keys = tried.iter().max_by_key(|tried| tried.answer.affected_slots());
     let keys =
-        keys.map_or(String::new(), |tried| of_keys(&tried.answer.plan, &tried.answer.worst_off()));
-    format!("Without {}, {keys} are unavailable", listed(&names).replace(" and ", " or "))
+        keys.map_or(String::new(), |tried| share_of_slots(&tried.answer.plan, &tried.answer.most_affected()));
+    format!("Without {}, {keys} are unavailable", join_names(&names).replace(" and ", " or "))
 }
 
 /// The column layout of the table.
@@ -204,7 +204,7 @@ struct CaseColumns {
 }
 
 impl CaseColumns {
-    fn print(self, out: &mut AnswerPage<'_>, cells: [&str; 6], why: &str) -> io::Result<()> {
+    fn print(self, out: &mut WrappingWriter<'_>, cells: [&str; 6], why: &str) -> io::Result<()> {
         let [name, recovers, keys, median, p99, worst] = cells;
         let p99 = if self.p99 { format!("{p99:>7}") } else { String::new() };
         let times = format!("{median:>7}{p99}{worst:>7}");
@@ -212,7 +212,7 @@ impl CaseColumns {
     }
 
     /// Writes one row, wrapping the last column onto further lines if necessary.
-    fn line(self, out: &mut AnswerPage<'_>, cells: [&str; 4], why: &str) -> io::Result<()> {
+    fn line(self, out: &mut WrappingWriter<'_>, cells: [&str; 4], why: &str) -> io::Result<()> {
         let [name, recovers, keys, times] = cells;
         let width = self.width;
         let line = format!("{name:width$}  {recovers:9}  {keys:10} {times}  ");
@@ -221,7 +221,7 @@ impl CaseColumns {
             NO => line.replacen(NO, &format!("{MARKED}{NO}{MARKED:#}"), 1),
             _ => line,
         };
-        let why = out.width.behind(indent).lines(why);
+        let why = out.width.minus(indent).lines(why);
         writeln!(
             out,
             "{}",
@@ -230,9 +230,9 @@ impl CaseColumns {
         why.iter().skip(1).try_for_each(|more| writeln!(out, "{:indent$}{more}", ""))
     }
 
-    fn row(self, tried: &Tried, out: &mut AnswerPage<'_>) -> io::Result<()> {
+    fn row(self, tried: &WhatifCaseResult, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let answer = &tried.answer;
-        let shards = answer.worst_off();
+        let shards = answer.most_affected();
         let spread = answer.trial.outage(&shards);
         let why = why(answer);
         let keys = match share(&answer.plan, &shards).as_str() {
@@ -249,14 +249,14 @@ impl CaseColumns {
         if spread.worst() == Span::ZERO {
             return self.print(out, [&tried.name, "yes", "-", "-", "-", "-"], &why);
         }
-        let [median, p99, worst] = [50, 99, 100].map(|at| rough(spread.percentile(at)));
+        let [median, p99, worst] = [50, 99, 100].map(|at| approx_duration(spread.percentile(at)));
         self.print(out, [&tried.name, "yes", &keys, &median, &p99, &worst], &why)
     }
 }
 
 /// Returns true if the cluster is down before the fault in every case.
 #[must_use]
-pub fn is_down_already(tried: &[Tried]) -> bool {
+pub fn is_down_already(tried: &[WhatifCaseResult]) -> bool {
     tried.iter().all(|tried| tried.answer.verdict == FaultOutcome::DownAlready)
 }
 
@@ -285,7 +285,7 @@ fn why(answer: &Answer) -> String {
             _ => format!("{} masters with no eligible replica", masters.len()),
         },
         FaultOutcome::DownAlready => "cluster already down".to_owned(),
-        FaultOutcome::Unnoticed if answer.is_of_the_dead() => "already down".to_owned(),
+        FaultOutcome::Unnoticed if answer.targets_only_down_nodes() => "already down".to_owned(),
         FaultOutcome::Unnoticed => match answer.down.is_empty() {
             true => String::new(),
             false => "only replicas down".to_owned(),
@@ -294,8 +294,8 @@ fn why(answer: &Answer) -> String {
             format!("{} writes lost", count(answer.trial.lost().median()))
         }
         _ => {
-            let heirs = answer.hit.iter().filter_map(|&shard| answer.trial.heir(shard));
-            match heirs.collect::<Vec<_>>().as_slice() {
+            let promoted = answer.hit.iter().filter_map(|&shard| answer.trial.promoted(shard));
+            match promoted.collect::<Vec<_>>().as_slice() {
                 [] if answer.trial.replaced() == 0 => "no failover".to_owned(),
                 [] => "failover varies by run".to_owned(),
                 [heir] => format!("{} promoted", address(*heir)),

@@ -12,20 +12,20 @@ use std::io::{self, Write};
 
 use anstyle::Style;
 
-pub use crate::report::whatif::cases::{Cases, Tried, is_down_already};
+pub use crate::report::whatif::cases::{Cases, WhatifCaseResult, is_down_already};
 pub use crate::report::whatif::records::{csv, json};
 pub use crate::report::whatif::varied::{NODE_TIMEOUT, RULES, Varied};
 pub use crate::report::whatif::why::down_already;
 use crate::report::whatif::words::{
-    AnswerPage, names, of_keys, paragraph, rough, slots_of, with_verb,
+    WrappingWriter, names, share_of_slots, paragraph, approx_duration, slots_of, with_verb,
 };
-use crate::report::words::capital;
-use crate::whatif::{self, Answer, FaultOutcome, Spread, WhatifQuestion};
+use crate::report::words::capitalize;
+use crate::whatif::{self, Answer, FaultOutcome, SortedSample, WhatifQuestion};
 use sim_engine::network::NodeNo;
 use sim_runner::report::width::Width;
-use sim_runner::story::telling::count;
+use sim_runner::story::narration::count;
 use sim_scenario::plan::Plan;
-use sim_scenario::units::several;
+use sim_scenario::units::plural;
 use sim_store::time::Span;
 
 /// The minimum number of runs for reporting a 99th percentile.
@@ -55,24 +55,24 @@ impl WhatifReport<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn text_about(&self, listing: &str, width: Width, out: &mut dyn Write) -> io::Result<()> {
-        let out = &mut AnswerPage { out, width };
+        let out = &mut WrappingWriter { out, width };
         let marked = format!("does {MARKED}NOT{MARKED:#} recover");
         let verdict = width.paragraph(&self.verdict());
         writeln!(out, "{}", verdict.replacen("does NOT recover", &marked, 1))?;
         if matches!(self.answer.verdict, FaultOutcome::Recovers | FaultOutcome::Sometimes(_)) {
-            self.numbers(out)?;
+            self.write_table(out)?;
             writeln!(out)?;
         }
         self.why(out)?;
         self.reboot(listing, out)?;
         self.advice(out)?;
-        paragraph(out, &self.assumed())
+        paragraph(out, &self.assumptions())
     }
 
     fn verdict(&self) -> String {
         let Answer { plan, trial, hit, others, .. } = self.answer;
-        let out_at_last = self.answer.unserved();
-        let unserved = unserved(plan, &out_at_last);
+        let still_down = self.answer.unserved();
+        let unserved = unserved(plan, &still_down);
         let server = plan.version().product();
         match &self.answer.verdict {
             FaultOutcome::DownAlready => {
@@ -85,9 +85,9 @@ impl WhatifReport<'_> {
             FaultOutcome::Stuck(_) => {
                 let begins = trial.begins_after(others).median();
                 let from =
-                    match out_at_last.len() == hit.len() + others.len() && begins > Span::secs(1) {
-                        true => format!("After {}, {unserved}", rough(begins)),
-                        false => capital(&unserved),
+                    match still_down.len() == hit.len() + others.len() && begins > Span::secs(1) {
+                        true => format!("After {}, {unserved}", approx_duration(begins)),
+                        false => capitalize(&unserved),
                     };
                 format!("{server} does NOT recover on its own. {from} until you intervene.")
             }
@@ -105,17 +105,17 @@ impl WhatifReport<'_> {
     fn recovery(&self) -> String {
         let Answer { plan, trial, hit, others, .. } = self.answer;
         let all: Vec<usize> = hit.iter().chain(others).copied().collect();
-        let worst = rough(trial.over_after(&all).worst());
-        let how = match self.answer.comes_back() {
+        let worst = approx_duration(trial.recovered_after(&all).worst());
+        let how = match self.answer.awaited_masters() {
             Some(nodes) => {
-                format!("as soon as {} back", with_verb(&places(plan, &nodes), "is", "are"))
+                format!("as soon as {} back", with_verb(&display_names(plan, &nodes), "is", "are"))
             }
             None => "on its own".to_owned(),
         };
-        let out = self.answer.worst_off();
+        let out = self.answer.most_affected();
         let unserved = unserved(plan, &out);
         let meanwhile = match trial.begins_after(&out).median() > Span::secs(1) {
-            true => format!("During that time, {unserved} for up to {}", rough(trial.outage(&out).worst())),
+            true => format!("During that time, {unserved} for up to {}", approx_duration(trial.outage(&out).worst())),
             false => format!("Until then, {unserved}"),
         };
         let lost = trial.lost();
@@ -140,13 +140,13 @@ impl WhatifReport<'_> {
         let fresh = |nodes: &[NodeNo]| -> Vec<NodeNo> {
             nodes.iter().copied().filter(|node| !absent.contains(node)).collect()
         };
-        if self.answer.is_of_the_dead() {
-            return format!("{} already down", with_verb(&places(plan, &absent), "is", "are"));
+        if self.answer.targets_only_down_nodes() {
+            return format!("{} already down", with_verb(&display_names(plan, &absent), "is", "are"));
         }
         let gone = fresh(if down.is_empty() { away } else { down });
         match gone.is_empty() || gone.iter().any(|&node| is_master(node)) {
             true => "all writes succeed".to_owned(),
-            false => match places(plan, &gone).as_slice() {
+            false => match display_names(plan, &gone).as_slice() {
                 [place] if gone.len() > 1 || !place.contains(':') => {
                     format!("{place} runs only replicas")
                 }
@@ -155,11 +155,11 @@ impl WhatifReport<'_> {
         }
     }
 
-    fn numbers(&self, out: &mut AnswerPage<'_>) -> io::Result<()> {
+    fn write_table(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let Answer { plan, trial, hit, others, .. } = self.answer;
-        let spans = |spread: &Spread<Span>| [50, 99, 100].map(|at| rough(spread.percentile(at)));
+        let spans = |spread: &SortedSample<Span>| [50, 99, 100].map(|at| approx_duration(spread.percentile(at)));
         let mut rows: Vec<(String, [String; 3], String)> = Vec::new();
-        for shards in self.answer.alike() {
+        for shards in self.answer.outage_groups() {
             let outage = trial.outage(&shards);
             if outage.worst() > Span::ZERO {
                 let name = format!("{} unavailable", slots_of(plan, &shards));
@@ -168,12 +168,12 @@ impl WhatifReport<'_> {
         }
         let outage = trial.outage(others);
         if outage.worst() > Span::ZERO {
-            let begins = rough(trial.begins_after(others).median());
-            let (name, behind) = match hit.is_empty() {
+            let begins = approx_duration(trial.begins_after(others).median());
+            let (name, note) = match hit.is_empty() {
                 true => ("all slots unavailable", String::new()),
                 false => ("other slots (CLUSTERDOWN)", format!("starts after {begins}")),
             };
-            rows.push((name.to_owned(), spans(&outage), behind));
+            rows.push((name.to_owned(), spans(&outage), note));
         }
         let lost = [50, 99, 100].map(|at| count(trial.lost().percentile(at)));
         let rate = format!("at {} writes/s", count(self.question.rate));
@@ -182,25 +182,25 @@ impl WhatifReport<'_> {
         let p99 = |cell: &str| if has_p99 { format!("{cell:>7}") } else { String::new() };
         let width = rows.iter().map(|(name, ..)| name.len()).max().unwrap_or(0);
         writeln!(out, "{:width$}  median{}  worst", "", p99("p99"))?;
-        for (name, [median, nearly, worst], behind) in rows {
-            let line = format!("{name:width$} {median:>7}{}{worst:>7}   {behind}", p99(&nearly));
+        for (name, [median, percentile, worst], note) in rows {
+            let line = format!("{name:width$} {median:>7}{}{worst:>7}   {note}", p99(&percentile));
             writeln!(out, "{}", line.trim_end())?;
         }
         Ok(())
     }
 
     /// Returns the footer, which lists the number of runs and the defaults that were assumed.
-    fn assumed(&self) -> String {
+    fn assumptions(&self) -> String {
         let Answer { plan, trial, .. } = self.answer;
         let Some(node) = plan.nodes.first() else { return String::new() };
-        let says = |name: &str| node.config.lines.iter().any(|line| line.starts_with(name));
+        let is_configured = |name: &str| node.config.lines.iter().any(|line| line.starts_with(name));
         let mut assumed = vec![node.config.version.title()];
-        if !says("cluster-node-timeout") {
+        if !is_configured("cluster-node-timeout") {
             let timeout = Span::millis(node.config.node_timeout.0.unsigned_abs());
-            assumed.push(format!("node timeout {}", rough(timeout)));
+            assumed.push(format!("node timeout {}", approx_duration(timeout)));
         }
         // For a partition, leave room for the more relevant assumptions below.
-        if self.answer.cut.is_none() && !says("cluster-require-full-coverage") {
+        if self.answer.cut.is_none() && !is_configured("cluster-require-full-coverage") {
             assumed.push("full coverage required".to_owned());
         }
         if self.answer.only_kills {
@@ -208,21 +208,21 @@ impl WhatifReport<'_> {
         }
         if let Some(cut) = self.answer.cut {
             assumed.push("clients reach both sides".to_owned());
-            assumed.push(format!("the partition lasts {}", rough(cut)));
+            assumed.push(format!("the partition lasts {}", approx_duration(cut)));
         }
         let absent: Vec<String> = names(plan, &plan.absent());
         if !absent.is_empty() {
             let stay = with_verb(&absent, "stays", "stay");
             assumed.push(format!("{stay} down as in the listing"));
         }
-        let runs = several(trial.runs(), "run");
+        let runs = plural(trial.runs(), "run");
         format!("Based on {runs}. Assumptions: {} (see --set).", assumed.join(", "))
     }
 }
 
 /// Returns display names for `nodes`. If they include every node of a multi-node host, the host's
 /// name is used instead.
-fn places(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
+fn display_names(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
     let ip = |node| plan.roster.address(node).ip();
     let is_whole = |node: NodeNo| {
         let all = || plan.roster.all().filter(|&other| ip(other) == ip(node));
@@ -243,5 +243,5 @@ fn places(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
 
 /// Describes an outage, for example `1/6 of the slots are unavailable`.
 fn unserved(plan: &Plan, shards: &[usize]) -> String {
-    format!("{} are unavailable", of_keys(plan, shards))
+    format!("{} are unavailable", share_of_slots(plan, shards))
 }

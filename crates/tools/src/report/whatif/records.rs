@@ -4,9 +4,9 @@ use std::io::{self, Write};
 
 use serde_json::{Value, json as object};
 
-use crate::report::whatif::Tried;
+use crate::report::whatif::WhatifCaseResult;
 use crate::whatif::advice::{command_to, rebalance};
-use crate::whatif::{Advice, Answer, FaultOutcome, Reason, Spread, names};
+use crate::whatif::{Advice, Answer, FaultOutcome, Reason, SortedSample, names};
 use sim_runner::report::json::VERSION;
 use sim_runner::report::write_json_line;
 use sim_store::time::Span;
@@ -15,8 +15,8 @@ use sim_store::time::Span;
 ///
 /// # Errors
 /// Fails if writing to `out` fails.
-pub fn json(tried: &[Tried], out: &mut dyn Write) -> io::Result<()> {
-    for Tried { name, answer } in tried {
+pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
+    for WhatifCaseResult { name, answer } in tried {
         let trial = &answer.trial;
         let advice: Vec<Value> = answer.advice.iter().map(|one| advice(answer, one)).collect();
         let record = object!({
@@ -24,11 +24,11 @@ pub fn json(tried: &[Tried], out: &mut dyn Write) -> io::Result<()> {
             "type": "whatif",
             "case": name,
             "version": answer.plan.version().title(),
-            "verdict": word(&answer.verdict),
+            "verdict": verdict_id(&answer.verdict),
             "runs": trial.runs(),
             "recovered": trial.recovered(),
             "slots_hit": slots(answer, &answer.hit),
-            "slots_unserved": if answer.is_survived() { 0 } else { slots(answer, &answer.worst_off()) },
+            "slots_unserved": if answer.is_survived() { 0 } else { slots(answer, &answer.most_affected()) },
             "outage_us": spans(&trial.outage(&answer.hit)),
             "others_outage_us": spans(&trial.outage(&answer.others)),
             "lost_writes": numbers(&trial.lost()),
@@ -43,13 +43,13 @@ pub fn json(tried: &[Tried], out: &mut dyn Write) -> io::Result<()> {
 ///
 /// # Errors
 /// Fails if writing to `out` fails.
-pub fn csv(tried: &[Tried], out: &mut dyn Write) -> io::Result<()> {
+pub fn csv(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
     let of = |name: &str| ["median", "p99", "max"].map(|part| format!("{name}_{part}")).join(",");
     let columns = [of("outage_us"), of("others_outage_us"), of("lost_writes")].join(",");
     writeln!(out, "case,verdict,runs,recovered,slots_hit,{columns}")?;
-    for Tried { name, answer } in tried {
+    for WhatifCaseResult { name, answer } in tried {
         let trial = &answer.trial;
-        let (verdict, hit) = (word(&answer.verdict), slots(answer, &answer.hit));
+        let (verdict, hit) = (verdict_id(&answer.verdict), slots(answer, &answer.hit));
         write!(out, "{name},{verdict},{},{},{hit}", trial.runs(), trial.recovered())?;
         for spread in [trial.outage(&answer.hit), trial.outage(&answer.others)] {
             for at in [50, 99, 100] {
@@ -65,7 +65,7 @@ pub fn csv(tried: &[Tried], out: &mut dyn Write) -> io::Result<()> {
     Ok(())
 }
 
-fn word(verdict: &FaultOutcome) -> &'static str {
+fn verdict_id(verdict: &FaultOutcome) -> &'static str {
     match verdict {
         FaultOutcome::DownAlready => "down-already",
         FaultOutcome::Unnoticed => "unnoticed",
@@ -81,12 +81,12 @@ fn slots(answer: &Answer, shards: &[usize]) -> u64 {
     shards.iter().map(|&shard| u64::from(answer.plan.masters[shard].slots.len())).sum()
 }
 
-fn spans(spread: &Spread<Span>) -> Value {
+fn spans(spread: &SortedSample<Span>) -> Value {
     let at = |per_cent| spread.percentile(per_cent).as_micros();
     object!({ "median": at(50), "p99": at(99), "max": at(100) })
 }
 
-fn numbers(spread: &Spread<u64>) -> Value {
+fn numbers(spread: &SortedSample<u64>) -> Value {
     let at = |per_cent| spread.percentile(per_cent);
     object!({ "median": at(50), "p99": at(99), "max": at(100) })
 }
@@ -94,16 +94,16 @@ fn numbers(spread: &Spread<u64>) -> Value {
 fn advice(answer: &Answer, advice: &Advice) -> Value {
     let plan = &answer.plan;
     let address = |node| names::node(plan, node);
-    let typed = |nodes: &[_], command: &str| -> Vec<String> {
+    let commands = |nodes: &[_], command: &str| -> Vec<String> {
         nodes.iter().map(|&node| command_to(plan, node, command)).collect()
     };
     match advice {
         Advice::TakeOver { replicas, served_after, lost } => object!({
-            "do": "take-over", "commands": typed(replicas, "cluster failover takeover"),
+            "do": "take-over", "commands": commands(replicas, "cluster failover takeover"),
             "served_after_us": spans(served_after), "lost_writes": numbers(lost),
         }),
         Advice::Force { replicas, served_after, lost } => object!({
-            "do": "force", "commands": typed(replicas, "cluster failover force"),
+            "do": "force", "commands": commands(replicas, "cluster failover force"),
             "served_after_us": spans(served_after), "lost_writes": numbers(lost),
         }),
         Advice::DoNotStart { lost, is_fine_with_aof } => object!({
@@ -122,14 +122,14 @@ fn advice(answer: &Answer, advice: &Advice) -> Value {
             object!({ "do": "start-soon", "without_replica": bare })
         }
         Advice::FailOverFirst { replicas, outage, lost } => object!({
-            "before": "fail-over", "commands": typed(replicas, "cluster failover"),
+            "before": "fail-over", "commands": commands(replicas, "cluster failover"),
             "outage_us": spans(outage), "lost_writes": numbers(lost),
         }),
         Advice::SpreadSlots(asked) => {
             object!({ "later": "spread-slots", "commands": [rebalance(plan, *asked)] })
         }
         Advice::MoveMasters(replicas) => {
-            object!({ "later": "move-masters", "commands": typed(replicas, "cluster failover") })
+            object!({ "later": "move-masters", "commands": commands(replicas, "cluster failover") })
         }
         Advice::MoveReplica(replica, host) => {
             object!({ "later": "move-replica", "node": address(*replica), "host": names::host(plan, *host) })

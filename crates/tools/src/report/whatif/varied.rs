@@ -2,13 +2,13 @@
 
 use std::io::{self, Write};
 
-use crate::report::whatif::Tried;
+use crate::report::whatif::WhatifCaseResult;
 use crate::report::whatif::cases::{DOWN_ALREADY, is_down_already, servers};
-use crate::report::whatif::words::{AnswerPage, of_keys, paragraph, rough, slots_of};
-use crate::report::words::capital;
-use crate::whatif::{Answer, FaultOutcome, Spread};
+use crate::report::whatif::words::{WrappingWriter, share_of_slots, paragraph, approx_duration, slots_of};
+use crate::report::words::capitalize;
+use crate::whatif::{Answer, FaultOutcome, SortedSample};
 use sim_runner::report::width::Width;
-use sim_runner::story::telling::count;
+use sim_runner::story::narration::count;
 use sim_store::time::Span;
 
 /// The key of the node timeout. Varying it adds a column for unnecessary failovers.
@@ -27,7 +27,7 @@ const VALUE_MAX: usize = 30;
 pub struct Varied<'a> {
     pub key: &'a str,
     /// One result per value.
-    pub tried: &'a [Tried],
+    pub tried: &'a [WhatifCaseResult],
     /// For each node timeout, the number of runs in which a 4 s stall caused a failover, and the
     /// total number of runs.
     pub hasty: &'a [Option<(usize, usize)>],
@@ -47,7 +47,7 @@ impl Varied<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn table_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
-        let out = &mut AnswerPage { out, width };
+        let out = &mut WrappingWriter { out, width };
         let Some(first) = self.tried.first().map(|tried| &tried.answer) else { return Ok(()) };
         paragraph(out, &self.headline(first))?;
         let name = match self.key {
@@ -63,19 +63,19 @@ impl Varied<'_> {
             true => ("   failover after", "   a 4 s stall"),
             false => ("", ""),
         };
-        let hit = slots_of(&first.plan, &first.worst_off());
+        let hit = slots_of(&first.plan, &first.most_affected());
         writeln!(out, "\n{above:width$} {hit:>17} {:>16}   writes{pause}", "other slots")?;
         writeln!(out, "{name:width$}    median    worst  median    worst     lost{is_replaced}")?;
         for ((tried, value), hasty) in self.tried.iter().zip(values).zip(self.hasty) {
             let Answer { trial, others, .. } = &tried.answer;
-            let cells = |spread: Spread<Span>| -> String {
-                format!("{:>8}{:>9}", rough(spread.median()), rough(spread.worst()))
+            let cells = |spread: SortedSample<Span>| -> String {
+                format!("{:>8}{:>9}", approx_duration(spread.median()), approx_duration(spread.worst()))
             };
             let of_hit = match tried.answer.is_survived() {
-                true => cells(trial.outage(&tried.answer.worst_off())),
+                true => cells(trial.outage(&tried.answer.most_affected())),
                 false => format!("{:>17}", "indefinitely"),
             };
-            let hasty = match hasty {
+            let stall_failovers = match hasty {
                 None => String::new(),
                 Some((0, _)) => "   never".to_owned(),
                 Some((some, all)) if some == all => "   always".to_owned(),
@@ -84,7 +84,7 @@ impl Varied<'_> {
             let lost = count(trial.lost().median());
             writeln!(
                 out,
-                "{value:>width$} {of_hit}{}{lost:>9}{hasty}",
+                "{value:>width$} {of_hit}{}{lost:>9}{stall_failovers}",
                 cells(trial.outage(others))
             )?;
         }
@@ -98,14 +98,14 @@ impl Varied<'_> {
     /// Formats a value for display. Node timeouts are shown as durations.
     fn value(&self, text: &str) -> String {
         let ms = text.parse::<u64>().ok().filter(|_| self.key == NODE_TIMEOUT);
-        ms.map_or(text.to_owned(), |ms| rough(Span::millis(ms)))
+        ms.map_or(text.to_owned(), |ms| approx_duration(Span::millis(ms)))
     }
 
     fn headline(&self, first: &Answer) -> String {
         if is_down_already(self.tried) {
             return DOWN_ALREADY.to_owned();
         }
-        let outage = |tried: &Tried| {
+        let outage = |tried: &WhatifCaseResult| {
             let answer = &tried.answer;
             let value = match self.key {
                NODE_TIMEOUT => format!("a node timeout of {}", self.value(&tried.name)),
@@ -114,14 +114,14 @@ impl Varied<'_> {
             match answer.verdict {
                 FaultOutcome::Unnoticed => format!("for 0 s with {value}"),
                 _ if answer.is_survived() => {
-                    let spread = answer.trial.outage(&answer.worst_off());
-                    format!("for {} with {value}", rough(spread.median()))
+                    let spread = answer.trial.outage(&answer.most_affected());
+                    format!("for {} with {value}", approx_duration(spread.median()))
                 }
                 _ => format!("indefinitely with {value}"),
             }
         };
         let each: Vec<String> = self.tried.iter().map(outage).collect();
-        let keys = capital(&of_keys(&first.plan, &first.worst_off()));
+        let keys = capitalize(&share_of_slots(&first.plan, &first.most_affected()));
         if self.key != RULES {
             return format!("{keys} are unavailable {}.", each.join(", "));
         }

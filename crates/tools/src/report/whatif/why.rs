@@ -5,10 +5,10 @@ use std::io;
 use crate::diagnosis::Diagnosis;
 use crate::report::diagnosis::DiagnosisReport;
 use crate::report::whatif::words::{
-    AnswerPage, paragraph, rough, slots_of, typed, with_verb, wrapped,
+    WrappingWriter, paragraph, approx_duration, slots_of, write_command, with_verb, wrapped,
 };
-use crate::report::whatif::{WhatifReport, places};
-use crate::whatif::{Answer, FaultOutcome, Reason, names, without_heir};
+use crate::report::whatif::{WhatifReport, display_names};
+use crate::whatif::{Answer, FaultOutcome, Reason, names, without_eligible_replica};
 use sim_engine::network::NodeNo;
 use sim_runner::report::width::Width;
 use sim_scenario::plan::Plan;
@@ -17,10 +17,10 @@ use sim_store::rules::majority;
 use sim_store::time::Span;
 
 impl WhatifReport<'_> {
-    pub(super) fn why(&self, out: &mut AnswerPage<'_>) -> io::Result<()> {
+    pub(super) fn why(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let Answer { plan, trial, away, down, .. } = self.answer;
         match &self.answer.verdict {
-            FaultOutcome::Stuck(reason) => because(plan, reason, down, out),
+            FaultOutcome::Stuck(reason) => explain_no_failover(plan, reason, down, out),
             FaultOutcome::DownAlready => self.down_already(out),
             FaultOutcome::Recovers if self.answer.cut.is_some() && trial.lost().median() > 0 => {
                 let text = "A partitioned master keeps accepting writes until it detects the partition. \
@@ -29,20 +29,20 @@ impl WhatifReport<'_> {
                 wrapped(out, "Why", text)
             }
             FaultOutcome::Recovers
-                if self.answer.comes_back().is_some() && self.answer.is_noticed() =>
+                if self.answer.awaited_masters().is_some() && self.answer.exceeds_node_timeout() =>
             {
-                because(plan, &Reason::of(plan, away), away, out)
+                explain_no_failover(plan, &Reason::of(plan, away), away, out)
             }
-            FaultOutcome::Recovers | FaultOutcome::Sometimes(_) => self.who_takes_over(out),
+            FaultOutcome::Recovers | FaultOutcome::Sometimes(_) => self.explain_failover(out),
             FaultOutcome::Unnoticed => Ok(()),
         }
     }
 
     /// Explains an existing outage, using the findings of `sim diagnose` if there are any.
-    fn down_already(&self, out: &mut AnswerPage<'_>) -> io::Result<()> {
+    fn down_already(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         if !outages(&Diagnosis::of(&self.question.cluster), out)? {
             let absent = self.answer.plan.absent();
-            return because(
+            return explain_no_failover(
                 &self.answer.plan,
                 &Reason::of(&self.answer.plan, &absent),
                 &absent,
@@ -53,18 +53,18 @@ impl WhatifReport<'_> {
     }
 
     /// Explains which replicas were promoted, or why no failover was needed.
-    fn who_takes_over(&self, out: &mut AnswerPage<'_>) -> io::Result<()> {
+    fn explain_failover(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let Answer { plan, trial, hit, others, .. } = self.answer;
-        let heirs: Vec<NodeNo> = hit.iter().filter_map(|&shard| trial.heir(shard)).collect();
+        let promoted: Vec<NodeNo> = hit.iter().filter_map(|&shard| trial.promoted(shard)).collect();
         let (all, left) = (hit.len() + others.len(), others.len());
-        if !heirs.is_empty() && heirs.len() == hit.len() {
+        if !promoted.is_empty() && promoted.len() == hit.len() {
             // A failover only takes longer than this if the masters had no quorum for a while.
-            let elected = self.answer.node_timeout().times(2) + Span::secs(10);
-            if trial.outage(hit).median() > elected {
+            let failover_limit = self.answer.node_timeout().times(2) + Span::secs(10);
+            if trial.outage(hit).median() > failover_limit {
                 let text = "Failover is delayed until enough masters are back to form a quorum.";
                 return wrapped(out, "Why", text);
             }
-            let mut text = match heirs.as_slice() {
+            let mut text = match promoted.as_slice() {
                 [heir] => format!("Replica {} is promoted.", names::node(plan, *heir)),
                 _ => "A replica is promoted in each affected shard.".to_owned(),
             };
@@ -75,12 +75,12 @@ impl WhatifReport<'_> {
             return wrapped(out, "Why", &text);
         }
         let is_short = trial.outage(hit).worst() <= self.answer.node_timeout();
-        if hit.is_empty() || !heirs.is_empty() || !is_short {
+        if hit.is_empty() || !promoted.is_empty() || !is_short {
             return Ok(());
         }
         let masters: Vec<NodeNo> = hit.iter().map(|&shard| plan.masters[shard].node).collect();
-        let back = with_verb(&places(plan, &masters), "is", "are");
-        let timeout = rough(self.answer.node_timeout());
+        let back = with_verb(&display_names(plan, &masters), "is", "are");
+        let timeout = approx_duration(self.answer.node_timeout());
         let text = format!(
             "{back} back within the node timeout of {timeout}, so there is no failover and the \
                 other masters keep serving."
@@ -89,7 +89,7 @@ impl WhatifReport<'_> {
     }
 
     /// Points out that `restart host` only restarts the processes, and suggests `reboot` instead.
-    pub(super) fn reboot(&self, listing: &str, out: &mut AnswerPage<'_>) -> io::Result<()> {
+    pub(super) fn reboot(&self, listing: &str, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let is_known = step::verbs().any(|verb| verb == "reboot");
         let restarts = |fault: &&String| {
             let words: Vec<&str> = step::from_verb(fault).take(2).collect();
@@ -103,7 +103,7 @@ impl WhatifReport<'_> {
                     "This only restarts the server processes. To simulate a reboot, run:",
                 )?;
                 let fault = fault.replacen("restart", "reboot", 1);
-                typed(out, &format!("sim whatif {listing} \"{fault}\""))
+                write_command(out, &format!("sim whatif {listing} \"{fault}\""))
             }
             None => Ok(()),
         }
@@ -121,36 +121,36 @@ pub fn down_already(
     out: &mut dyn io::Write,
 ) -> io::Result<bool> {
     let mut text = Vec::new();
-    let is_down = outages(diagnosis, &mut AnswerPage { out: &mut text, width })?;
+    let is_down = outages(diagnosis, &mut WrappingWriter { out: &mut text, width })?;
     if is_down {
         let head = "Redis is already down, unless the listing is incomplete. Fix that first, then rerun this command.";
-        paragraph(&mut AnswerPage { out, width }, head)?;
+        paragraph(&mut WrappingWriter { out, width }, head)?;
         out.write_all(&text)?;
     }
     Ok(is_down)
 }
 
 /// Writes the cause and the fix of each current outage. Returns true if there was at least one.
-fn outages(diagnosis: &Diagnosis, out: &mut AnswerPage<'_>) -> io::Result<bool> {
+fn outages(diagnosis: &Diagnosis, out: &mut WrappingWriter<'_>) -> io::Result<bool> {
     let findings = diagnosis.outages();
     let report = DiagnosisReport { diagnosis, findings: &findings };
     for finding in &findings {
         wrapped(out, "Why", &report.trouble(&finding.trouble))?;
         wrapped(out, "Do", &report.advice(finding))?;
         let commands = finding.remedy.iter().flat_map(|remedy| &remedy.commands);
-        commands.into_iter().try_for_each(|command| typed(out, command))?;
+        commands.into_iter().try_for_each(|command| write_command(out, command))?;
     }
     Ok(!findings.is_empty())
 }
 
 /// Writes every reason why no failover happens while the nodes in `down` are down.
-fn because(
+fn explain_no_failover(
     plan: &Plan,
     reason: &Reason,
     down: &[NodeNo],
-    out: &mut AnswerPage<'_>,
+    out: &mut WrappingWriter<'_>,
 ) -> io::Result<()> {
-    let place = match places(plan, down).as_slice() {
+    let place = match display_names(plan, down).as_slice() {
         [host] if !host.contains(':') || host.parse::<std::net::IpAddr>().is_ok() => {
             format!("on {host}")
         }
@@ -165,8 +165,8 @@ fn because(
         causes.push(no_majority(plan, *left, *of, &place));
     }
     if !nobody_left {
-        let lost = without_heir(plan, down);
-        causes.extend(lost.into_iter().filter_map(|master| no_heir(plan, master, down, &place)));
+        let lost = without_eligible_replica(plan, down);
+        causes.extend(lost.into_iter().filter_map(|master| no_eligible_replica(plan, master, down, &place)));
     }
     match causes.is_empty() {
         true => Ok(()),
@@ -194,7 +194,7 @@ fn no_majority(plan: &Plan, left: usize, of: usize, place: &str) -> String {
 }
 
 /// Explains why a failed master has no replica that can be promoted.
-fn no_heir(plan: &Plan, master: NodeNo, down: &[NodeNo], place: &str) -> Option<String> {
+fn no_eligible_replica(plan: &Plan, master: NodeNo, down: &[NodeNo], place: &str) -> Option<String> {
     let shard = plan.masters.iter().position(|other| other.node == master)?;
     let (address, slots) = (names::node(plan, master), slots_of(plan, &[shard]));
     let replicas = &plan.masters[shard].replicas;

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use crate::report::whatif::BOLD;
-use crate::report::words::listed;
+use crate::report::words::join_names;
 use crate::whatif;
 use sim_engine::network::NodeNo;
 use sim_runner::report::width::Width;
@@ -16,7 +16,7 @@ const MARGIN: usize = 7;
 
 /// Formats a duration with about two significant digits. More would overstate the accuracy of the
 /// simulation.
-pub(super) fn rough(span: Span) -> String {
+pub(super) fn approx_duration(span: Span) -> String {
     let ms = span.as_millis();
     match ms {
         0 => "0 s".to_owned(),
@@ -49,7 +49,7 @@ pub(super) fn share(plan: &Plan, shards: &[usize]) -> String {
 }
 
 /// Returns `all slots` or a phrase such as `1/6 of the slots`.
-pub(super) fn of_keys(plan: &Plan, shards: &[usize]) -> String {
+pub(super) fn share_of_slots(plan: &Plan, shards: &[usize]) -> String {
     let slots: u32 = shards.iter().map(|&shard| u32::from(plan.masters[shard].slots.len())).sum();
     match slots == u32::from(SLOTS) {
         true => "all slots".to_owned(),
@@ -74,17 +74,17 @@ pub(super) fn names(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
 }
 
 /// Joins `names` and appends the singular or plural verb, as in `a and b are`.
-pub(super) fn with_verb(names: &[String], one: &str, several: &str) -> String {
-    format!("{} {}", listed(names), if names.len() == 1 { one } else { several })
+pub(super) fn with_verb(names: &[String], singular: &str, plural: &str) -> String {
+    format!("{} {}", join_names(names), if names.len() == 1 { singular } else { plural })
 }
 
 /// An output stream with the width to wrap text to.
-pub(super) struct AnswerPage<'a> {
+pub(super) struct WrappingWriter<'a> {
     pub(super) out: &'a mut dyn Write,
     pub(super) width: Width,
 }
 
-impl Write for AnswerPage<'_> {
+impl Write for WrappingWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.out.write(bytes)
     }
@@ -95,12 +95,12 @@ impl Write for AnswerPage<'_> {
 }
 
 /// Writes a wrapped paragraph without a label.
-pub(super) fn paragraph(out: &mut AnswerPage<'_>, text: &str) -> io::Result<()> {
+pub(super) fn paragraph(out: &mut WrappingWriter<'_>, text: &str) -> io::Result<()> {
     write!(out.out, "{}", out.width.paragraph(text))
 }
 
 /// Writes a wrapped paragraph with `label` in the left margin.
-pub(super) fn wrapped(out: &mut AnswerPage<'_>, label: &str, text: &str) -> io::Result<()> {
+pub(super) fn wrapped(out: &mut WrappingWriter<'_>, label: &str, text: &str) -> io::Result<()> {
     let text = out.width.hanging(&format!("{label:MARGIN$}"), text);
     match text.strip_prefix("Do ") {
         Some(rest) => write!(out.out, "{BOLD}Do{BOLD:#} {rest}"),
@@ -109,7 +109,7 @@ pub(super) fn wrapped(out: &mut AnswerPage<'_>, label: &str, text: &str) -> io::
 }
 
 /// Writes an indented command without wrapping it, so that it can be copied.
-pub(super) fn typed(out: &mut AnswerPage<'_>, line: &str) -> io::Result<()> {
+pub(super) fn write_command(out: &mut WrappingWriter<'_>, line: &str) -> io::Result<()> {
     writeln!(out, "{:MARGIN$}{line}", "")
 }
 
@@ -119,10 +119,10 @@ mod tests {
 
     #[test]
     fn durations_have_two_digits() {
-        let said = [0, 40, 120, 784, 5_480, 9_970, 22_600, 100_000, 306_000];
-        let said = said.map(|ms| rough(Span::millis(ms)));
+        let millis = [0, 40, 120, 784, 5_480, 9_970, 22_600, 100_000, 306_000];
+        let formatted = millis.map(|ms| approx_duration(Span::millis(ms)));
         let expected =
             ["0 s", "40 ms", "0.1 s", "0.8 s", "5.5 s", "10 s", "23 s", "100 s", "5 min"];
-        assert_eq!(said, expected);
+        assert_eq!(formatted, expected);
     }
 }

@@ -6,9 +6,9 @@ use std::time::Instant;
 use rustix::process::Signal;
 
 use crate::real::RealError;
-use crate::real::server::{CRASH_REPORT, PATIENCE};
+use crate::real::server::{CRASH_REPORT_TIMEOUT, SERVER_TIMEOUT};
 use crate::verify::cluster::RealCluster;
-use crate::verify::sightings::{Deed, Watch};
+use crate::verify::poller::{RecordedEvent, NodePoller};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
@@ -42,15 +42,15 @@ impl RealCluster<'_> {
                     self.network.iter_mut().for_each(|network| network.close(node));
                     self.enter(node, ProcessStatus::Down);
                 }
-                ProcessStatus::Starting if server.answers() => {
+                ProcessStatus::Starting if server.is_ready() => {
                     self.network.iter_mut().try_for_each(|network| network.open(node))?;
                     self.enter(node, ProcessStatus::Running);
                 }
-                ProcessStatus::Starting if elapsed > PATIENCE => {
+                ProcessStatus::Starting if elapsed > SERVER_TIMEOUT => {
                     let what = format!("the server on port {} to start", server.port());
-                    return Err(RealError::InVain { what, waited: PATIENCE });
+                    return Err(RealError::InVain { what, waited: SERVER_TIMEOUT });
                 }
-                ProcessStatus::Crashing if elapsed > CRASH_REPORT => server.kill(),
+                ProcessStatus::Crashing if elapsed > CRASH_REPORT_TIMEOUT => server.kill(),
                 _ => {}
             }
         }
@@ -60,7 +60,7 @@ impl RealCluster<'_> {
     /// Returns true if a process has stopped responding, as after SHUTDOWN or DEBUG SEGFAULT, and
     /// marks it as crashing.
     pub(in crate::verify) fn is_exiting(&mut self, node: NodeNo) -> bool {
-        if self.status(node) == ProcessStatus::Running && !self.servers[node.index()].answers() {
+        if self.status(node) == ProcessStatus::Running && !self.servers[node.index()].is_ready() {
             self.enter(node, ProcessStatus::Crashing);
         }
         self.status(node) == ProcessStatus::Crashing
@@ -90,13 +90,13 @@ impl RealCluster<'_> {
     pub(in crate::verify) fn apply(
         &mut self,
         fault: &Fault,
-        watch: &Watch,
+        watch: &NodePoller,
     ) -> Result<(), RealError> {
         if let Fault::Pause(node) = *fault {
             self.paused.remove(&node);
             self.paused.extend(self.snapshot(node).map(|snapshot| (node, snapshot)));
         }
-        watch.add(Deed::Fault(fault.clone()));
+        watch.add(RecordedEvent::Fault(fault.clone()));
         match *fault {
             Fault::Start(node) => self.launch(node)?,
             Fault::Kill(node) => {

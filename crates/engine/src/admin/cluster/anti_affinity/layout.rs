@@ -69,7 +69,7 @@ impl Group {
 
     /// Returns the group's first node and whether the group has an offender. The cached list of
     /// offending groups depends only on these two values.
-    fn mark(&self) -> (Option<usize>, bool) {
+    fn cache_key(&self) -> (Option<usize>, bool) {
         let first = self.masters.first().into_iter().chain(self.replicas.first()).min();
         (first.copied(), self.has_offender())
     }
@@ -166,7 +166,7 @@ impl Layout {
         let hosts = nodes.map(|node| self.nodes[node].host);
         let marks = |layout: &Layout, host: usize| {
             let groups = groups.map(|group| layout.hosts[host].groups.get(&group));
-            groups.map(|group| group.map_or((None, false), Group::mark))
+            groups.map(|group| group.map_or((None, false), Group::cache_key))
         };
         let before = hosts.map(|host| marks(self, host));
         nodes.iter().for_each(|&node| self.leave(node));
@@ -182,8 +182,8 @@ impl Layout {
 
     fn join(&mut self, node: usize) {
         self.change(node, |members| {
-            let place = members.partition_point(|&other| other < node);
-            members.insert(place, node);
+            let index = members.partition_point(|&other| other < node);
+            members.insert(index, node);
         });
     }
 
@@ -192,10 +192,10 @@ impl Layout {
     }
 
     fn change(&mut self, node: usize, change: impl FnOnce(&mut Vec<usize>)) {
-        let its = self.nodes[node];
-        let group = self.hosts[its.host].groups.entry(its.group()).or_default();
+        let placed = self.nodes[node];
+        let group = self.hosts[placed.host].groups.entry(placed.group()).or_default();
         self.cost -= group.cost();
-        change(if its.master.is_none() { &mut group.masters } else { &mut group.replicas });
+        change(if placed.master.is_none() { &mut group.masters } else { &mut group.replicas });
         self.cost += group.cost();
     }
 }
@@ -211,7 +211,7 @@ impl HostLoad {
             for &node in &*members {
                 let group = nodes[node].group();
                 order.look_up();
-                if groups[&group].mark().0 == Some(node) {
+                if groups[&group].cache_key().0 == Some(node) {
                     order.add(hashes[group]);
                     keys.push(group);
                 } else {
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_swap_at_one_host_looks_at_two_groups_and_not_at_all_nodes() {
+    fn swap_within_one_host_keeps_the_cached_order() {
         let replicas: Vec<(usize, usize)> = (0..300).map(|node| (0, node % 10)).collect();
         let mut layout = layout(&replicas, 1);
         assert_eq!(layout.count_offenders(), 10);
@@ -257,7 +257,7 @@ mod tests {
     }
 
     /// A naive reference implementation of the cost and the offenders (cli §5.5).
-    fn looked_at_anew(layout: &Layout) -> (usize, Vec<usize>) {
+    fn naive_cost(layout: &Layout) -> (usize, Vec<usize>) {
         let (mut cost, mut offenders) = (0, Vec::new());
         for host in &layout.hosts {
             let mut groups: HashOrdered<(bool, usize)> = HashOrdered::new();
@@ -289,14 +289,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn swaps_leave_what_looking_at_all_nodes_would_find_5_5(
+        fn incremental_cost_matches_naive_cost_5_5(
             replicas in prop::collection::vec((0..12_usize, 0..10_usize), 2..40),
             hosts in 1..5_usize,
             swaps in prop::collection::vec((any::<usize>(), any::<usize>()), 1..30),
         ) {
             let mut layout = layout(&replicas, hosts);
             for (first, second) in swaps {
-                let (cost, offenders) = looked_at_anew(&layout);
+                let (cost, offenders) = naive_cost(&layout);
                 prop_assert_eq!(layout.cost(), cost);
                 let found: Vec<_> =
                     (0..layout.count_offenders()).map(|number| layout.offender(number)).collect();

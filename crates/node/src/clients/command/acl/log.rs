@@ -45,20 +45,20 @@ struct AclLogEntry {
 #[derive(Debug, Clone, Default)]
 pub(super) struct AclLog {
     entries: VecDeque<AclLogEntry>,
-    noted: u64,
+    next_id: u64,
 }
 
 impl AclLog {
     /// The default value of `acllog-max-len`.
     const LENGTH: usize = 128;
     /// Identical denials within this many milliseconds are merged into one entry.
-    const SAME_MS: i64 = 60_000;
+    const GROUPING_WINDOW_MS: i64 = 60_000;
 
     pub(super) fn clear(&mut self) {
         self.entries.clear();
     }
 
-    pub(super) fn note(
+    pub(super) fn record(
         &mut self,
         reason: DenialReason,
         object: &[u8],
@@ -70,7 +70,7 @@ impl AclLog {
             entry.reason == reason
                 && entry.object == object
                 && entry.user == user
-                && (now - entry.updated).0 <= AclLog::SAME_MS
+                && (now - entry.updated).0 <= AclLog::GROUPING_WINDOW_MS
         };
         if let Some(at) = self.entries.iter().position(is_same)
             && let Some(mut entry) = self.entries.remove(at)
@@ -79,8 +79,8 @@ impl AclLog {
             return self.entries.push_front(entry);
         }
         let (object, user) = (object.to_vec(), user.to_vec());
-        let (number, created, updated) = (self.noted, now, now);
-        self.noted += 1;
+        let (number, created, updated) = (self.next_id, now, now);
+        self.next_id += 1;
         let entry =
             AclLogEntry { number, count: 1, reason, object, user, client, created, updated };
         self.entries.push_front(entry);

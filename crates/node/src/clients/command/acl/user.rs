@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use sha2::{Digest as _, Sha256};
 
 use crate::clients::command::error::text;
-use crate::clients::command::{Spec, Traits, lookup, server};
+use crate::clients::command::{Spec, CommandFlags, lookup, server};
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::text::glob;
@@ -30,7 +30,7 @@ pub(super) fn hash(password: &[u8]) -> String {
 
 /// The commands that an ACL rule applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum RuledCommands {
+enum CommandSelector {
     Category(String),
     Command(&'static str),
     Subcommand(&'static str, String),
@@ -39,15 +39,15 @@ enum RuledCommands {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct CommandRule {
     allows: bool,
-    about: RuledCommands,
+    selector: CommandSelector,
 }
 
 impl CommandRule {
-    fn is_about(&self, spec: &Spec, args: &[Vec<u8>]) -> bool {
-        match &self.about {
-            RuledCommands::Category(name) => server::is_in_category(spec, name),
-            RuledCommands::Command(name) => spec.name == *name,
-            RuledCommands::Subcommand(name, subcommand) => {
+    fn applies_to(&self, spec: &Spec, args: &[Vec<u8>]) -> bool {
+        match &self.selector {
+            CommandSelector::Category(name) => server::is_in_category(spec, name),
+            CommandSelector::Command(name) => spec.name == *name,
+            CommandSelector::Subcommand(name, subcommand) => {
                 let second = args.get(1).map(Vec::as_slice).unwrap_or_default();
                 spec.name == *name && second.eq_ignore_ascii_case(subcommand.as_bytes())
             }
@@ -56,10 +56,10 @@ impl CommandRule {
 
     fn text(&self) -> String {
         let sign = if self.allows { '+' } else { '-' };
-        match &self.about {
-            RuledCommands::Category(name) => format!("{sign}@{name}"),
-            RuledCommands::Command(name) => format!("{sign}{name}"),
-            RuledCommands::Subcommand(name, subcommand) => format!("{sign}{name}|{subcommand}"),
+        match &self.selector {
+            CommandSelector::Category(name) => format!("{sign}@{name}"),
+            CommandSelector::Command(name) => format!("{sign}{name}"),
+            CommandSelector::Subcommand(name, subcommand) => format!("{sign}{name}|{subcommand}"),
         }
     }
 }
@@ -119,7 +119,7 @@ impl AclUser {
     }
 
     /// Creates the `default` user, which has all permissions.
-    pub(super) fn first(release: Release) -> AclUser {
+    pub(super) fn default_user(release: Release) -> AclUser {
         AclUser {
             is_on: true,
             needs_no_password: true,
@@ -137,28 +137,28 @@ impl AclUser {
             if password.is_empty() { Vec::new() } else { vec![hash(password.as_bytes())] };
     }
 
-    pub(super) fn may_do_all(&self) -> bool {
+    pub(super) fn is_unrestricted(&self) -> bool {
         self.allows_all_commands
             && self.commands.is_empty()
             && self.allows_all_keys
             && self.allows_all_channels
     }
 
-    pub(super) fn knows(&self, password: &[u8]) -> bool {
+    pub(super) fn accepts_password(&self, password: &[u8]) -> bool {
         self.is_on && (self.needs_no_password || self.passwords.contains(&hash(password)))
     }
 
     /// Checks the user's command, key and channel permissions.
     pub(super) fn check(&self, spec: &Spec, args: &[Vec<u8>]) -> Result<(), Forbidden> {
-        let rule = self.commands.iter().rfind(|rule| rule.is_about(spec, args));
+        let rule = self.commands.iter().rfind(|rule| rule.applies_to(spec, args));
         if !rule.map_or(self.allows_all_commands, |rule| rule.allows)
-            && !spec.traits.any(Traits::NO_AUTH)
+            && !spec.flags.any(CommandFlags::NO_AUTH)
         {
             return Err(Forbidden::Command);
         }
         if !self.allows_all_keys && !spec.categories.contains(&"pubsub") {
-            let writes = spec.traits.any(Traits::WRITE);
-            for at in spec.key_positions(args).filter(|_| !spec.traits.any(Traits::PUBSUB)) {
+            let writes = spec.flags.any(CommandFlags::WRITE);
+            for at in spec.key_positions(args).filter(|_| !spec.flags.any(CommandFlags::PUBSUB)) {
                 let key = &args[at];
                 let fits = |rule: &KeyRule| {
                     (if writes { rule.writes } else { rule.reads })
@@ -223,8 +223,8 @@ impl AclUser {
             }
             (_, [b'>', password @ ..]) => self.add_password(hash(password)),
             (_, [b'<', password @ ..]) => self.remove_password(&hash(password))?,
-            (_, [b'#', known @ ..]) => self.add_password(a_hash(known)?),
-            (_, [b'!', known @ ..]) => self.remove_password(&a_hash(known)?)?,
+            (_, [b'#', known @ ..]) => self.add_password(parse_hash(known)?),
+            (_, [b'!', known @ ..]) => self.remove_password(&parse_hash(known)?)?,
             (_, [b'~', pattern @ ..]) => self.add_keys(true, true, pattern)?,
             (_, [b'%', rest @ ..]) if HAS_KEY_PERMISSIONS.is_in(release) => {
                 let at = rest.iter().position(|byte| *byte == b'~').ok_or(SYNTAX)?;
@@ -296,16 +296,16 @@ impl AclUser {
             (Some(category), _)
                 if server::categories_of(release).any(|known| known == category) =>
             {
-                RuledCommands::Category(category.to_owned())
+                CommandSelector::Category(category.to_owned())
             }
             (Some(_), _) => return Err(UNKNOWN),
             (None, Some((name, subcommand))) => {
-                RuledCommands::Subcommand(command(name)?, subcommand.to_owned())
+                CommandSelector::Subcommand(command(name)?, subcommand.to_owned())
             }
-            (None, None) => RuledCommands::Command(command(name)?),
+            (None, None) => CommandSelector::Command(command(name)?),
         };
-        self.commands.retain(|rule| rule.about != about);
-        self.commands.push(CommandRule { allows, about });
+        self.commands.retain(|rule| rule.selector != about);
+        self.commands.push(CommandRule { allows, selector: about });
         Ok(())
     }
 
@@ -372,7 +372,7 @@ impl AclUser {
 const SYNTAX: &str = "Syntax error";
 
 /// Validates a password hash given to ACL SETUSER.
-fn a_hash(text: &[u8]) -> Result<String, &'static str> {
+fn parse_hash(text: &[u8]) -> Result<String, &'static str> {
     let is_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     match text.len() == 64 && text.iter().all(is_digit) {
         true => Ok(text.iter().map(|byte| char::from(*byte)).collect()),

@@ -3,7 +3,7 @@
 //! Each line of `docs.txt` holds a command name, its group, the Redis release that added it and, if
 //! different, the Valkey release.
 
-use crate::clients::command::catalog::facts;
+use crate::clients::command::catalog::recorded_info;
 use crate::clients::command::error::text;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
@@ -15,7 +15,7 @@ const TABLE: &str = include_str!("docs.txt");
 
 /// Implements `COMMAND DOCS [name …]`. Unknown names are skipped.
 pub(crate) fn docs(release: Release, wanted: &[Vec<u8>]) -> Reply {
-    let names = facts::names(release);
+    let names = recorded_info::names(release);
     let described: Vec<&str> = match wanted {
         [] => names.filter(|name| !name.contains('|')).collect(),
         _ => {
@@ -31,22 +31,22 @@ pub(crate) fn docs(release: Release, wanted: &[Vec<u8>]) -> Reply {
 
 /// Returns the name and documentation map for one command.
 fn entry(release: Release, name: &str) -> [Reply; 2] {
-    let is_it = |line: &&str| {
+    let is_command = |line: &&str| {
         line.split_once(' ').is_some_and(|(command, _)| command.eq_ignore_ascii_case(name))
     };
-    let mut told = Vec::new();
-    if let Some(line) = TABLE.lines().find(is_it) {
+    let mut docs = Vec::new();
+    if let Some(line) = TABLE.lines().find(is_command) {
         let fields: Vec<&str> = line.split(' ').collect();
         let number = if USES_LAST_COLUMN.is_in(release) { fields.last() } else { fields.get(2) };
         let number = number.copied().unwrap_or_default();
         let summary = "Not described here.";
-        told.extend(["summary", summary, "since", number, "group", fields[1]].map(Reply::bulk));
+        docs.extend(["summary", summary, "since", number, "group", fields[1]].map(Reply::bulk));
     }
     let is_own = |sub: &&str| sub.split_once('|').is_some_and(|(command, _)| command == name);
     let own: Vec<Reply> =
-        facts::names(release).filter(is_own).flat_map(|sub| entry(release, sub)).collect();
+        recorded_info::names(release).filter(is_own).flat_map(|sub| entry(release, sub)).collect();
     if !own.is_empty() {
-        told.extend([Reply::bulk("subcommands"), Reply::Map(own)]);
+        docs.extend([Reply::bulk("subcommands"), Reply::Map(own)]);
     }
-    [Reply::bulk(name), Reply::Map(told)]
+    [Reply::bulk(name), Reply::Map(docs)]
 }

@@ -14,7 +14,7 @@ fn refuse<T>(why: impl std::fmt::Display) -> Result<T, CommandError> {
 
 /// Implements `CLUSTER MIGRATESLOTS SLOTSRANGE first last … NODE id [SLOTSRANGE …]`.
 pub(super) fn migrate_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if let Some(obstacle) = call.node.job_obstacle() {
+    if let Some(obstacle) = call.node.migration_precondition_error() {
         return refuse(obstacle);
     }
     let mut moves: Vec<(SlotSet, PeerIx)> = Vec::new();
@@ -48,22 +48,22 @@ fn ranges(call: &CommandCall<'_, '_>, from: usize) -> Result<(SlotSet, usize), C
     let mut runs: Vec<(Slot, Slot)> = Vec::new();
     let mut owner = None;
     let mut at = from;
-    while at < call.args.len() && number::parse(call.word(at)).is_some() {
-        let first = slots::parse(call.word(at))?;
+    while at < call.args.len() && number::parse(call.arg(at)).is_some() {
+        let first = slots::parse(call.arg(at))?;
         if at + 1 >= call.args.len() {
             return refuse("No end slot for final slot range");
         }
-        let last = slots::parse(call.word(at + 1))?;
+        let last = slots::parse(call.arg(at + 1))?;
         if first > last {
             return refuse(format_args!(
                 "Start slot number {first} is greater than end slot number {last}."
             ));
         }
-        for ((first, _), its) in call.node.bus.slots.parts((first, last)) {
-            let Some(its) = its else {
+        for ((first, _), range_owner) in call.node.bus.slots.parts((first, last)) {
+            let Some(range_owner) = range_owner else {
                 return refuse(format_args!("Slot {first} has no node served."));
             };
-            if *owner.get_or_insert(its) != its {
+            if *owner.get_or_insert(range_owner) != range_owner {
                 return refuse("Requested slots span multiple shards");
             }
         }
@@ -86,7 +86,7 @@ fn ranges(call: &CommandCall<'_, '_>, from: usize) -> Result<(SlotSet, usize), C
 }
 
 fn target(call: &CommandCall<'_, '_>, at: usize) -> Result<PeerIx, CommandError> {
-    let name = text(call.word(at));
+    let name = text(call.arg(at));
     if name.len() != 40 {
         return refuse(format_args!("Invalid node name: {name}"));
     }

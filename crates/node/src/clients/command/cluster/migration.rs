@@ -26,7 +26,7 @@ pub(super) fn migration(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !shows && !call.is(2, "cancel") {
         return Err(UNKNOWN);
     }
-    let id = meant(call)?;
+    let id = parse_task_id(call)?;
     Ok(match shows {
         true => call.node.slot_migration.migration_status(call.ctx, id.as_deref()),
         false => Reply::Int(call.node.cancel_migrations(call.ctx, id.as_deref())),
@@ -34,10 +34,10 @@ pub(super) fn migration(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 /// Parses `ID id` or `ALL`. Returns `None` for `ALL`.
-fn meant(call: &CommandCall<'_, '_>) -> Result<Option<String>, CommandError> {
+fn parse_task_id(call: &CommandCall<'_, '_>) -> Result<Option<String>, CommandError> {
     match call.args.len() {
         4 if call.is(3, "all") => Ok(None),
-        5 if call.is(3, "id") => Ok(Some(text(call.word(4)).into_owned())),
+        5 if call.is(3, "id") => Ok(Some(text(call.arg(4)).into_owned())),
         _ if call.args.len() > 5 || call.is(3, "all") || call.is(3, "id") => Err(ARITY),
         _ => Err(UNKNOWN),
     }
@@ -69,7 +69,7 @@ pub(super) fn sync_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ));
     }
     if call.args.len() == 5 && call.is(2, "conf") && call.is(3, "asm-task") {
-        call.node.note_master_task(&text(call.word(4)));
+        call.node.note_master_task(&text(call.arg(4)));
     } else if call.is(2, "establish") || call.is(2, "finish") {
         let words: Vec<String> =
             call.args[2..].iter().map(|word| text(word).into_owned()).collect();

@@ -14,12 +14,12 @@ mod slots;
 #[cfg(test)]
 mod tests;
 
-pub(super) use set_slot::ask_replicas;
+pub(super) use set_slot::replicate_setslot_first;
 
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::Notice;
-use crate::effect::notice::Order;
+use crate::effect::notice::AdminCommand;
 use crate::table::PeerIx;
 use sim_store::id::NodeId;
 use sim_store::resp3::Reply;
@@ -28,23 +28,23 @@ use sim_store::rules::Since;
 const REPLICATE_TAKES_NO_ONE: Since = Since::valkey(9, 0);
 
 pub(super) fn cluster(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     if !call.ctx.out.beliefs {
-        return carry_out(call, &subcommand);
+        return execute(call, &subcommand);
     }
     let order = order(call, &subcommand);
-    order.into_iter().for_each(|order| call.ctx.out.belief(|| Notice::Ordered(order)));
-    let answer = carry_out(call, &subcommand);
+    order.into_iter().for_each(|order| call.ctx.out.view_notice(|| Notice::Ordered(order)));
+    let answer = execute(call, &subcommand);
     let is_refused = answer.as_ref().map_or(true, |reply| reply.error().is_some());
     let done = order.filter(|_| !is_refused);
-    done.into_iter().for_each(|order| call.ctx.out.belief(|| Notice::Obeyed(order)));
+    done.into_iter().for_each(|order| call.ctx.out.view_notice(|| Notice::Obeyed(order)));
     answer
 }
 
-fn carry_out(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
-    let words = call.args.len();
-    match (subcommand, words) {
-        _ if call.comes_later() => Err(call.unknown_subcommand()),
+fn execute(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
+    let argc = call.args.len();
+    match (subcommand, argc) {
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("meet", 4 | 5) => nodes::meet(call),
         ("nodes", 2) => Ok(Reply::verbatim(call.node.bus.nodes_text(call.ctx.ids))), // §10.2
@@ -55,12 +55,12 @@ fn carry_out(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult 
         ("links", 2) => report::links(call),
         ("flushslots", 2) => slots::flush(call),
         ("flushslot", 3 | 4) => slots::delete_keys(call),
-        ("flushslot", 5..) => Err(call.wrong_words()),
+        ("flushslot", 5..) => Err(call.subcommand_syntax_error()),
         ("slot-stats", 4..) => slot_stats::slot_stats(call),
         ("addslots", 3..) => slots::add(call, slots::listed),
         ("delslots", 3..) => slots::delete(call, slots::listed),
-        ("addslotsrange", 4..) if words.is_multiple_of(2) => slots::add(call, slots::ranged),
-        ("delslotsrange", 4..) if words.is_multiple_of(2) => slots::delete(call, slots::ranged),
+        ("addslotsrange", 4..) if argc.is_multiple_of(2) => slots::add(call, slots::ranged),
+        ("delslotsrange", 4..) if argc.is_multiple_of(2) => slots::delete(call, slots::ranged),
         ("setslot", 4..) => set_slot::set(call),
         ("bumpepoch", 2) => nodes::bump_epoch(call),
         ("info", 2) => Ok(Reply::verbatim(call.node.cluster_info_text())), // §10.1
@@ -71,12 +71,12 @@ fn carry_out(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult 
         ("forget", 3) => nodes::forget(call),
         ("replicate", 3) => nodes::replicate(call),
         ("replicate", 4) if REPLICATE_TAKES_NO_ONE.is_in(call.release()) => {
-            nodes::found_shard(call)
+            nodes::replicate_no_one(call)
         }
         ("slaves" | "replicas", 3) => report::replicas(call),
         ("count-failure-reports", 3) => report::failure_reports(call),
         ("failover", 2 | 3) => nodes::failover(call),
-        ("failover", 4..) => nodes::failover_as_told(call),
+        ("failover", 4..) => nodes::failover_from_master(call),
         ("set-config-epoch", 3) => nodes::set_config_epoch(call),
         ("reset", 2 | 3) => nodes::reset(call),
         ("migration", _) => migration::migration(call),
@@ -90,41 +90,41 @@ fn carry_out(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult 
 
 /// Classifies a subcommand that changes cluster state, for the event log. Returns `None` for any
 /// other subcommand.
-fn order(call: &CommandCall<'_, '_>, subcommand: &str) -> Option<Order> {
+fn order(call: &CommandCall<'_, '_>, subcommand: &str) -> Option<AdminCommand> {
     let node = |at| find(call, at).map(|ix| call.node.bus.table.node(ix));
-    let slot = || slots::parse(call.word(2)).ok();
+    let slot = || slots::parse(call.arg(2)).ok();
     Some(match (subcommand, call.args.len()) {
-        ("meet", _) => Order::Meet,
-        ("forget", 3) => Order::Forget(node(2)?),
-        ("reset", _) => Order::Reset,
-        ("replicate", _) => Order::Replicate,
-        ("failover", 3) if call.is(2, "force") => Order::ForceFailOver,
-        ("failover", 3) if call.is(2, "takeover") => Order::TakeOver,
-        ("failover", _) => Order::FailOver,
+        ("meet", _) => AdminCommand::Meet,
+        ("forget", 3) => AdminCommand::Forget(node(2)?),
+        ("reset", _) => AdminCommand::Reset,
+        ("replicate", _) => AdminCommand::Replicate,
+        ("failover", 3) if call.is(2, "force") => AdminCommand::ForceFailOver,
+        ("failover", 3) if call.is(2, "takeover") => AdminCommand::TakeOver,
+        ("failover", _) => AdminCommand::FailOver,
         ("addslots" | "addslotsrange" | "delslots" | "delslotsrange" | "flushslots", _) => {
-            Order::ChangeSlots
+            AdminCommand::ChangeSlots
         }
-        ("setslot", 4..) if call.is(3, "stable") => Order::Close(slot()?),
-        ("setslot", 5..) if call.is(3, "importing") => Order::Import(slot()?),
-        ("setslot", 5..) if call.is(3, "migrating") => Order::Migrate(slot()?),
-        ("setslot", 5..) => Order::GiveSlot(slot()?, node(4)?),
-        ("bumpepoch" | "set-config-epoch", _) => Order::ChangeEpoch,
-        ("migration", _) if call.is(2, "import") => Order::ImportSlots,
-        ("migration", _) if call.is(2, "cancel") => Order::CancelMigrations,
-        ("migrateslots", _) => Order::ExportSlots,
-        ("cancelslotmigrations", _) => Order::CancelMigrations,
+        ("setslot", 4..) if call.is(3, "stable") => AdminCommand::Close(slot()?),
+        ("setslot", 5..) if call.is(3, "importing") => AdminCommand::Import(slot()?),
+        ("setslot", 5..) if call.is(3, "migrating") => AdminCommand::Migrate(slot()?),
+        ("setslot", 5..) => AdminCommand::GiveSlot(slot()?, node(4)?),
+        ("bumpepoch" | "set-config-epoch", _) => AdminCommand::ChangeEpoch,
+        ("migration", _) if call.is(2, "import") => AdminCommand::ImportSlots,
+        ("migration", _) if call.is(2, "cancel") => AdminCommand::CancelMigrations,
+        ("migrateslots", _) => AdminCommand::ExportSlots,
+        ("cancelslotmigrations", _) => AdminCommand::CancelMigrations,
         _ => return None,
     })
 }
 
 /// Looks up the node whose ID is in argument `at` (§9.0.4).
 fn find(call: &CommandCall<'_, '_>, at: usize) -> Option<PeerIx> {
-    let id = NodeId::from_argument(call.word(at))?;
+    let id = NodeId::from_argument(call.arg(at))?;
     call.node.bus.table.find_id(call.ctx.ids, id)
 }
 
 /// Like `find`, but returns an error if the node is unknown.
-fn known(call: &CommandCall<'_, '_>, at: usize) -> Result<PeerIx, CommandError> {
+fn find_or_error(call: &CommandCall<'_, '_>, at: usize) -> Result<PeerIx, CommandError> {
     find(call, at)
-        .ok_or_else(|| CommandError::err(format_args!("Unknown node {}", text(call.word(at)))))
+        .ok_or_else(|| CommandError::err(format_args!("Unknown node {}", text(call.arg(at)))))
 }

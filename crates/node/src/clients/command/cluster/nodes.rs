@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use crate::bus::Bus;
 use crate::bus::manual_failover::FailoverMode;
-use crate::clients::command::cluster::{find, known};
+use crate::clients::command::cluster::{find, find_or_error};
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::wire::packet::Epoch;
@@ -19,7 +19,7 @@ const FAILOVER_TAKES_REPLICAID: Since = Since::valkey(9, 0);
 /// Implements `CLUSTER MEET ip port [bus-port]` (§9.2).
 pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let number = |at: usize, which: &str| {
-        let argument = call.word(at);
+        let argument = call.arg(at);
         number::parse(argument).ok_or_else(|| {
             let argument = text(argument);
             CommandError::err(format_args!("Invalid TCP {which} port specified: {argument}"))
@@ -30,11 +30,11 @@ pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
         5 => number(4, "bus")?,
         _ => port.saturating_add(Endpoint::BUS_PORT_OFFSET.into()),
     };
-    let Some(to) = endpoint(&text(call.word(2)), port, cport) else {
+    let Some(to) = endpoint(&text(call.arg(2)), port, cport) else {
         return Err(CommandError::err(format_args!(
             "Invalid node address specified: {}:{}",
-            text(call.word(2)),
-            text(call.word(3))
+            text(call.arg(2)),
+            text(call.arg(3))
         )));
     };
     call.node.bus.start_handshake(call.ctx, to);
@@ -64,7 +64,7 @@ pub(super) fn save_config(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `CLUSTER FORGET id` (§9.17).
 pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let node = known(call, 2)?;
+    let node = find_or_error(call, 2)?;
     let bus = &call.node.bus;
     if node == bus.myself {
         return Err(CommandError::fixed("ERR I tried hard but I can't forget myself..."));
@@ -77,7 +77,7 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
             return Err(CommandError::fixed("ERR Can't forget a node that owns slots"));
         }
         // Without a majority, this node's view of slot ownership may be stale.
-        if !bus.hears_most_masters(call.ctx.now.millis(), call.node.config.node_timeout) {
+        if !bus.reaches_majority(call.ctx.now.millis(), call.node.config.node_timeout) {
             return Err(CommandError::fixed(
                 "ERR Can't forget a node while most masters are silent",
             ));
@@ -91,7 +91,7 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `CLUSTER REPLICATE id` (§9.18).
 pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let master = known(call, 2)?;
+    let master = find_or_error(call, 2)?;
     let bus = &call.node.bus;
     if master == bus.myself {
         return Err(CommandError::fixed("ERR Can't replicate myself"));
@@ -111,9 +111,9 @@ pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `CLUSTER REPLICATE NO ONE` (Valkey 9.0), which turns a replica into an empty master
 /// in a new shard.
-pub(super) fn found_shard(call: &mut CommandCall<'_, '_>) -> CommandResult {
+pub(super) fn replicate_no_one(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !call.is(2, "no") || !call.is(3, "one") {
-        return Err(call.wrong_words());
+        return Err(call.subcommand_syntax_error());
     }
     if !call.node.bus.is_master() {
         let client = call.node.requester();
@@ -143,9 +143,9 @@ fn start_failover(call: &mut CommandCall<'_, '_>, mode: FailoverMode) -> Command
 /// Implements `CLUSTER FAILOVER FORCE REPLICAID id` (Valkey 9.0). A master that is shutting down
 /// sends this to all replicas through the replication stream, and only the named replica acts on
 /// it.
-pub(super) fn failover_as_told(call: &mut CommandCall<'_, '_>) -> CommandResult {
+pub(super) fn failover_from_master(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !FAILOVER_TAKES_REPLICAID.is_in(call.release()) {
-        return Err(call.wrong_words());
+        return Err(call.subcommand_syntax_error());
     }
     if call.node.replication.upstream.link() != Some(call.client) || !call.is(3, "replicaid") {
         return Err(CommandError::SYNTAX);

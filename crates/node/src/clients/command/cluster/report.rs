@@ -1,7 +1,7 @@
 //! Read-only CLUSTER subcommands: INFO, SLOTS, LINKS, MYID, REPLICAS and COUNT-FAILURE-REPORTS.
 
 use crate::Node;
-use crate::clients::command::cluster::{known, shards};
+use crate::clients::command::cluster::{find_or_error, shards};
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError};
 use crate::clients::endpoint::EndpointKind;
@@ -78,9 +78,9 @@ pub(super) fn links(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let table = &call.node.bus.table;
     // In a pre-formed cluster, links report the process start time.
     let started = call.node.process.started;
-    let link = |node, way| {
+    let link = |node, direction| {
         Reply::map(vec![
-            ("direction", Reply::bulk(way)),
+            ("direction", Reply::bulk(direction)),
             ("node", Reply::bulk(id(call, node))),
             ("create-time", Reply::Int(table.peer(node).link_ctime.max(started).0)),
             ("events", Reply::bulk("r")),
@@ -100,7 +100,7 @@ pub(super) fn links(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `CLUSTER REPLICAS id` (§9.19).
 pub(super) fn replicas(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let master = known(call, 2)?;
+    let master = find_or_error(call, 2)?;
     let bus = &call.node.bus;
     if bus.table.flags(master).is_replica() {
         return Err(CommandError::fixed("ERR The specified node is not a master"));
@@ -112,7 +112,7 @@ pub(super) fn replicas(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `CLUSTER COUNT-FAILURE-REPORTS id` (§9.20).
 pub(super) fn failure_reports(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let about = known(call, 2)?;
-    let count = call.node.with_bus(call.ctx, |bus, ctx| bus.failure_report_count(ctx, about));
+    let node = find_or_error(call, 2)?;
+    let count = call.node.with_bus(call.ctx, |bus, ctx| bus.failure_report_count(ctx, node));
     Ok(Reply::Int(count.into()))
 }

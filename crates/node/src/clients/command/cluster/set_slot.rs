@@ -6,7 +6,7 @@
 
 use crate::bus::SlotAction;
 use crate::clients::client::{Acknowledgements, Block};
-use crate::clients::command::cluster::{find, known, slots};
+use crate::clients::command::cluster::{find, find_or_error, slots};
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
 use crate::effect::end::Bug;
@@ -27,7 +27,7 @@ const BLOCKED_IN_EXEC: ByRelease<&str> = ByRelease(
 );
 
 /// The default time to wait for replicas when SETSLOT has no TIMEOUT option.
-const PATIENCE: Millis = Millis(2_000);
+const DEFAULT_TIMEOUT: Millis = Millis(2_000);
 
 /// A validated SETSLOT command.
 struct SetSlot {
@@ -39,11 +39,11 @@ struct SetSlot {
 
 /// Replicates a valid SETSLOT ahead of executing it and blocks the client, if this version requires
 /// that. Returns `None` if the command should run immediately.
-pub(in crate::clients::command) fn ask_replicas(
+pub(in crate::clients::command) fn replicate_setslot_first(
     call: &mut CommandCall<'_, '_>,
 ) -> Option<CommandOutcome> {
     let node = &*call.node;
-    let has_to_ask = node.bus.rules.version.has(Rule::ReplicasKnowOpenSlots)
+    let must_wait = node.bus.rules.version.has(Rule::ReplicasKnowOpenSlots)
         && node.bus.rules.version.has(Rule::SetslotWaitsForReplicas)
         && call.args.len() >= 4
         && call.is(1, "setslot")
@@ -51,12 +51,12 @@ pub(in crate::clients::command) fn ask_replicas(
         && !node.bus.table.replicas(node.bus.myself).is_empty()
         && node.replication.online().next().is_some()
         && !node.clients.get(call.client)?.is_acknowledged;
-    let SetSlot { until, .. } = has_to_ask.then(|| check(call).ok())??;
+    let SetSlot { until, .. } = must_wait.then(|| check(call).ok())??;
     if call.in_exec {
         return Some(crash_in_transaction(call));
     }
     let command = args(call.args);
-    call.node.tell_replicas(call.ctx, command.clone());
+    call.node.propagate_to_replicas(call.ctx, command.clone());
     call.node.replication.acks_wanted = true;
     let offset = call.node.replication.history.offset;
     let replicas = call.node.replication.online().count() as i64;
@@ -67,8 +67,8 @@ pub(in crate::clients::command) fn ask_replicas(
 /// Reproduces a Valkey crash: SETSLOT blocks the client inside MULTI, which trips an assertion in
 /// EXEC.
 fn crash_in_transaction(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let place = BLOCKED_IN_EXEC.get(call.release());
-    call.node.crash(call.ctx, Bug::Assertion("c->flag.blocked == 0", place));
+    let location = BLOCKED_IN_EXEC.get(call.release());
+    call.node.crash(call.ctx, Bug::Assertion("c->flag.blocked == 0", location));
     CommandOutcome::Replies(Vec::new())
 }
 
@@ -82,7 +82,7 @@ pub(super) fn set(call: &mut CommandCall<'_, '_>) -> CommandResult {
         && !version.has(Rule::SetslotWaitsForReplicas)
         && !call.is_from_master()
     {
-        call.node.tell_replicas(call.ctx, args(call.args));
+        call.node.propagate_to_replicas(call.ctx, args(call.args));
     }
     Ok(Reply::ok())
 }
@@ -93,8 +93,8 @@ fn check(call: &CommandCall<'_, '_>) -> Result<SetSlot, CommandError> {
     if !bus.is_master() && call.node.replication.upstream.link() != Some(call.client) {
         return Err(CommandError::fixed("ERR Please use SETSLOT only with masters."));
     }
-    let slot = slots::parse(call.word(2))?;
-    if let Some(obstacle) = call.node.migration_obstacle(slot).filter(|_| bus.is_master()) {
+    let slot = slots::parse(call.arg(2))?;
+    if let Some(obstacle) = call.node.setslot_conflict(slot).filter(|_| bus.is_master()) {
         return Err(CommandError::err(format_args!("{obstacle}")));
     }
     let has_options = TAKES_TIMEOUT.is_in(call.release());
@@ -126,12 +126,12 @@ fn check(call: &CommandCall<'_, '_>) -> Result<SetSlot, CommandError> {
 /// Parses the TIMEOUT option from the arguments starting at `first`. Like Valkey, this ignores any
 /// other arguments.
 fn time_limit(call: &CommandCall<'_, '_>, first: usize) -> Result<Option<Millis>, CommandError> {
-    let mut until = Some(call.now() + PATIENCE);
+    let mut until = Some(call.now() + DEFAULT_TIMEOUT);
     for at in (first..call.args.len()).filter(|&at| call.is(at, "timeout")) {
         if at + 1 == call.args.len() {
             return Err(CommandError::fixed("ERR Missing timeout value"));
         }
-        until = deadline_in_millis(call.word(at + 1), call.now())?;
+        until = deadline_in_millis(call.arg(at + 1), call.now())?;
     }
     Ok(until)
 }
@@ -139,7 +139,7 @@ fn time_limit(call: &CommandCall<'_, '_>, first: usize) -> Result<Option<Millis>
 /// Returns the node named by SETSLOT MIGRATING or IMPORTING.
 fn other_side(call: &CommandCall<'_, '_>) -> Result<PeerIx, CommandError> {
     let other = find(call, 4).ok_or_else(|| {
-        CommandError::err(format_args!("I don't know about node {}", text(call.word(4))))
+        CommandError::err(format_args!("I don't know about node {}", text(call.arg(4))))
     })?;
     must_be_master(call, other)
 }
@@ -155,11 +155,11 @@ fn must_be_master(call: &CommandCall<'_, '_>, node: PeerIx) -> Result<PeerIx, Co
 
 /// Returns the node named by SETSLOT NODE, after checking that the slot can be assigned to it.
 fn new_owner(call: &CommandCall<'_, '_>, slot: Slot) -> Result<PeerIx, CommandError> {
-    let to = must_be_master(call, known(call, 4)?)?;
+    let to = must_be_master(call, find_or_error(call, 4)?)?;
     let bus = &call.node.bus;
     if bus.rules.version.has(Rule::MovesNeedAMajority)
         && bus.is_master()
-        && !bus.hears_most_masters(call.now(), call.node.config.node_timeout)
+        && !bus.reaches_majority(call.now(), call.node.config.node_timeout)
     {
         return Err(CommandError::fixed("ERR Can't move a slot while most masters are silent"));
     }
@@ -173,7 +173,7 @@ fn new_owner(call: &CommandCall<'_, '_>, slot: Slot) -> Result<PeerIx, CommandEr
         )));
     }
     if bus.slots.migrating.get(&slot) != Some(&to) {
-        slots::defend(call, slot)?;
+        slots::check_not_just_imported(call, slot)?;
     }
     Ok(to)
 }

@@ -49,7 +49,7 @@ fn members(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
 
 fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Reply {
     let bus = &call.node.bus;
-    let master = bus.slot_speaker(nodes[0]).unwrap_or(nodes[0]);
+    let master = bus.master_of(nodes[0]).unwrap_or(nodes[0]);
     let runs = bus.slots.runs().filter(|(.., owner)| *owner == master);
     let bounds = runs.flat_map(|(first, last, _)| [first, last]);
     let slots = bounds.map(|slot| Reply::Int(slot.number().into())).collect();
@@ -113,11 +113,11 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_is_told_with_its_slots_its_master_and_its_replicas() {
+    fn shards_lists_slots_master_and_replicas() {
         for version in ["redis-7.0", "redis-8.2", "valkey-9.1"] {
             let mut lab = Lab::formed(2, 1, 3_000);
-            lab.follow_version(Version::named(version).unwrap());
-            (0..3).for_each(|node| lab.node(node).bus.found_shards());
+            lab.set_version(Version::named(version).unwrap());
+            (0..3).for_each(|node| lab.node(node).bus.init_shards());
             lab.run(4_000);
             let Reply::Array(shards) = lab.ask(1, "CLUSTER SHARDS") else { panic!("expected an array") };
             assert_eq!(shards.len(), 2, "{version}");

@@ -16,18 +16,18 @@ pub(super) fn slot_stats(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args.len() {
         5 if call.is(2, "slotsrange") => in_range(call),
         4.. if call.is(2, "orderby") => in_order(call),
-        _ => Err(call.wrong_words()),
+        _ => Err(call.subcommand_syntax_error()),
     }
 }
 
 fn in_range(call: &CommandCall<'_, '_>) -> CommandResult {
-    let (first, last) = (slots::parse(call.word(3))?, slots::parse(call.word(4))?);
+    let (first, last) = (slots::parse(call.arg(3))?, slots::parse(call.arg(4))?);
     if first > last {
         return Err(CommandError::err(format_args!(
             "Start slot number {first} is greater than end slot number {last}"
         )));
     }
-    let wanted = mine(call).into_iter().filter(|slot| (first..=last).contains(slot));
+    let wanted = shard_slots(call).into_iter().filter(|slot| (first..=last).contains(slot));
     Ok(Reply::Array(wanted.map(|slot| describe(call, slot)).collect()))
 }
 
@@ -37,7 +37,7 @@ fn in_order(call: &CommandCall<'_, '_>) -> CommandResult {
     let metric = metric.ok_or(unknown)?;
     let order = SlotOrder::read(call)?;
     let value = |slot: &Slot| value(call, *slot, metric);
-    let mut slots = mine(call);
+    let mut slots = shard_slots(call);
     match order.ascending {
         true => slots.sort_by_key(value),
         false => slots.sort_by_key(|slot| Reverse(value(slot))),
@@ -56,21 +56,21 @@ impl SlotOrder {
         let (mut limit, mut ascending) = (None, None);
         let mut at = 4;
         while at < call.args.len() {
-            let is_again;
+            let is_duplicate;
             if call.is(at, "limit") && at + 1 < call.args.len() {
-                let count = integer(call.word(at + 1)).ok();
+                let count = integer(call.arg(at + 1)).ok();
                 let count = count.filter(|count| (1..=i64::from(SLOTS)).contains(count));
                 let count = count.ok_or(CommandError::fixed(
                     "ERR Limit has to lie in between 1 and 16384 (maximum number of slots).",
                 ))?;
-                is_again = limit.replace(count as usize).is_some();
+                is_duplicate = limit.replace(count as usize).is_some();
                 at += 1;
             } else if call.is(at, "asc") || call.is(at, "desc") {
-                is_again = ascending.replace(call.is(at, "asc")).is_some();
+                is_duplicate = ascending.replace(call.is(at, "asc")).is_some();
             } else {
                 return Err(CommandError::SYNTAX);
             }
-            if is_again {
+            if is_duplicate {
                 return Err(CommandError::fixed(
                     "ERR Multiple filters of the same type are disallowed.",
                 ));
@@ -83,9 +83,9 @@ impl SlotOrder {
 }
 
 /// Returns the slots owned by this node or by its master.
-fn mine(call: &CommandCall<'_, '_>) -> Vec<Slot> {
+fn shard_slots(call: &CommandCall<'_, '_>) -> Vec<Slot> {
     let bus = &call.node.bus;
-    let me = bus.slot_speaker(bus.myself).unwrap_or(bus.myself);
+    let me = bus.master_of(bus.myself).unwrap_or(bus.myself);
     Slot::all().filter(|&slot| bus.slots.owner(slot) == Some(me)).collect()
 }
 

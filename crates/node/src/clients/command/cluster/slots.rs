@@ -32,7 +32,7 @@ pub(super) fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements `CLUSTER FLUSHSLOT slot [ASYNC|SYNC]` (Valkey 9.0), which deletes every key in a
 /// slot.
 pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let slot = parse(call.word(2))?;
+    let slot = parse(call.arg(2))?;
     if call.args.len() == 4 && !call.is(3, "async") && !call.is(3, "sync") {
         return Err(CommandError::SYNTAX);
     }
@@ -49,7 +49,7 @@ pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// A parser for a command's slot arguments. The flag selects whether the slots must be assigned or
 /// unassigned.
-type NamedSlots = fn(&CommandCall<'_, '_>, bool) -> Result<BTreeSet<Slot>, CommandError>;
+type SlotArgsParser = fn(&CommandCall<'_, '_>, bool) -> Result<BTreeSet<Slot>, CommandError>;
 
 /// Parses the slots of ADDSLOTS or DELSLOTS. All of them are validated before any is changed.
 pub(super) fn listed(
@@ -107,7 +107,7 @@ fn may_change_slots(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
 }
 
 /// Implements CLUSTER ADDSLOTS and ADDSLOTSRANGE (§9.8).
-pub(super) fn add(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> CommandResult {
+pub(super) fn add(call: &mut CommandCall<'_, '_>, named: SlotArgsParser) -> CommandResult {
     may_change_slots(call)?;
     let slots = named(call, false)?;
     call.node.cancel_migration_of(call.ctx, &slots);
@@ -117,10 +117,10 @@ pub(super) fn add(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> CommandR
 
 /// Implements CLUSTER DELSLOTS and DELSLOTSRANGE. They work on any owner's slots, but only change
 /// the local view (§9.8).
-pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> CommandResult {
+pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: SlotArgsParser) -> CommandResult {
     may_change_slots(call)?;
     let slots = named(call, true)?;
-    slots.iter().try_for_each(|&slot| defend(call, slot))?;
+    slots.iter().try_for_each(|&slot| check_not_just_imported(call, slot))?;
     call.node.cancel_migration_of(call.ctx, &slots);
     call.node.bus.set_owner(&slots, None);
     Ok(Reply::ok())
@@ -128,8 +128,8 @@ pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: NamedSlots) -> Comma
 
 /// Refuses to give up a slot that this node has just imported, because the command probably comes
 /// from a concurrent reshard or repair (`imports-are-defended`).
-pub(super) fn defend(call: &CommandCall<'_, '_>, slot: Slot) -> Result<(), CommandError> {
-    if call.node.bus.defends(slot, call.ctx.now.millis()) {
+pub(super) fn check_not_just_imported(call: &CommandCall<'_, '_>, slot: Slot) -> Result<(), CommandError> {
+    if call.node.bus.is_recent_import(slot, call.ctx.now.millis()) {
         return Err(CommandError::err(format_args!("I have just imported hash slot {slot}")));
     }
     Ok(())
@@ -137,7 +137,7 @@ pub(super) fn defend(call: &CommandCall<'_, '_>, slot: Slot) -> Result<(), Comma
 
 /// Implements `CLUSTER KEYSLOT key` (§9.12).
 pub(super) fn key_slot(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    Ok(Reply::Int(Slot::of_key(call.word(2)).number().into()))
+    Ok(Reply::Int(Slot::of_key(call.arg(2)).number().into()))
 }
 
 /// Implements `CLUSTER COUNTKEYSINSLOT slot` (§9.13).

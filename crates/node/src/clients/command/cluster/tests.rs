@@ -47,7 +47,7 @@ fn two_nodes_meet_9_2() {
 }
 
 #[test]
-fn a_node_can_be_forgotten_but_not_by_itself_nor_its_replica_9_17() {
+fn forget_rejects_self_and_own_master_9_17() {
     let mut lab = formed();
     let myself = "ERR I tried hard but I can't forget myself...";
     assert_eq!(error(&mut lab, 0, &format!("CLUSTER FORGET {}", id(0))), myself);
@@ -63,11 +63,11 @@ fn a_node_can_be_forgotten_but_not_by_itself_nor_its_replica_9_17() {
 }
 
 #[test]
-fn a_node_that_is_cut_off_forgets_none_if_the_rule_says_so() {
+fn isolated_node_refuses_forget_with_rule() {
     let silent = "ERR Can't forget a node while most masters are silent";
     for is_cut_off in [true, false] {
         let mut lab = formed();
-        lab.follow_version(Version::default().with(Rule::OwnersAreNotForgotten));
+        lab.set_version(Version::default().with(Rule::OwnersAreNotForgotten));
         let owner = "ERR Can't forget a node that owns slots";
         assert_eq!(error(&mut lab, 0, &format!("CLUSTER FORGET {}", id(2))), owner);
         if is_cut_off {
@@ -107,7 +107,7 @@ fn replicas_are_listed_line_by_line_9_19() {
 }
 
 #[test]
-fn an_id_may_be_longer_than_40_digits_9_0_4() {
+fn node_id_ignores_trailing_characters_9_0_4() {
     let mut lab = formed();
     ok(&mut lab, 0, &format!("CLUSTER SETSLOT 0 MIGRATING {}ffff", id(1)));
     let short = &id(1)[..39];
@@ -168,10 +168,10 @@ fn a_slot_is_moved_from_node_to_node_9_9() {
 }
 
 #[test]
-fn nobody_believes_who_imports_a_slot_in_an_old_epoch_9_9() {
+fn import_without_epoch_bump_is_not_accepted_9_9() {
     for (wrong, owner) in [(false, 0), (true, 2)] {
         let mut lab = formed();
-        lab.mislead(wrong.then_some(Defect::ImportsKeepTheEpoch));
+        lab.inject_defects(wrong.then_some(Defect::ImportsKeepTheEpoch));
         ok(&mut lab, 0, &format!("CLUSTER SETSLOT 16000 IMPORTING {}", id(2)));
         ok(&mut lab, 0, &format!("CLUSTER SETSLOT 16000 NODE {}", id(0)));
         lab.run(2_000);
@@ -181,7 +181,7 @@ fn nobody_believes_who_imports_a_slot_in_an_old_epoch_9_9() {
 }
 
 #[test]
-fn setslot_checks_who_owns_the_slot_9_9() {
+fn setslot_checks_slot_ownership_9_9() {
     let mut lab = formed();
     let replica = "ERR Please use SETSLOT only with masters.";
     assert_eq!(error(&mut lab, 3, "CLUSTER SETSLOT 0 STABLE"), replica);
@@ -192,7 +192,7 @@ fn setslot_checks_who_owns_the_slot_9_9() {
 }
 
 #[test]
-fn stable_closes_a_slot_on_both_sides_9_9() {
+fn setslot_stable_clears_migrating_and_importing_9_9() {
     let mut lab = formed();
     ok(&mut lab, 0, &format!("CLUSTER SETSLOT 0 MIGRATING {}", id(1)));
     ok(&mut lab, 0, "CLUSTER SETSLOT 0 STABLE");
@@ -203,7 +203,7 @@ fn stable_closes_a_slot_on_both_sides_9_9() {
 }
 
 #[test]
-fn delslots_takes_anybodys_slots_in_my_own_view_only_9_8() {
+fn delslots_changes_only_the_local_view_9_8() {
     let mut lab = formed();
     ok(&mut lab, 0, "CLUSTER DELSLOTS 16383");
     assert_eq!(lab.node(0).bus.slots.owner(slot(16_383)), None);
@@ -213,7 +213,7 @@ fn delslots_takes_anybodys_slots_in_my_own_view_only_9_8() {
 }
 
 #[test]
-fn set_config_epoch_is_for_those_who_know_nobody_9_16() {
+fn set_config_epoch_requires_a_lone_node_9_16() {
     let mut lab = formed();
     let known = "ERR The user can assign a config epoch only when the node does not know any other \
                  node.";
@@ -221,10 +221,10 @@ fn set_config_epoch_is_for_those_who_know_nobody_9_16() {
 }
 
 #[test]
-fn an_assigned_epoch_counts_when_the_next_one_is_chosen_9_16() {
+fn set_config_epoch_raises_current_epoch_9_16() {
     for (wrong, epoch) in [(false, 10), (true, 1)] {
         let mut lab = Lab::alone(1);
-        lab.mislead(wrong.then_some(Defect::AssignedEpochsAreForgotten));
+        lab.inject_defects(wrong.then_some(Defect::AssignedEpochsAreForgotten));
         ok(&mut lab, 0, "CLUSTER SET-CONFIG-EPOCH 9");
         assert_eq!(lab.node(0).bus.current_epoch.next(), Epoch(epoch));
     }
@@ -240,7 +240,7 @@ fn only_masters_have_replicas_9_18() {
 }
 
 #[test]
-fn bumpepoch_makes_mine_the_greatest_9_10() {
+fn bumpepoch_takes_the_highest_epoch_9_10() {
     let mut lab = formed();
     assert_eq!(lab.ask(0, "CLUSTER BUMPEPOCH"), Reply::Status("BUMPED 4".to_owned()));
     assert_eq!(lab.ask(0, "CLUSTER BUMPEPOCH"), Reply::Status("STILL 4".to_owned()));
@@ -256,7 +256,7 @@ fn failure_reports_are_counted_9_20() {
 }
 
 #[test]
-fn a_replica_that_is_reset_keeps_nothing_of_its_master_9_21() {
+fn reset_replica_drops_data_and_peers_9_21() {
     let mut lab = formed();
     lab.act(3, |node, _| node.keys.insert_string(b"{b}", b"v"));
     ok(&mut lab, 3, "CLUSTER RESET HARD");
@@ -266,7 +266,7 @@ fn a_replica_that_is_reset_keeps_nothing_of_its_master_9_21() {
 }
 
 #[test]
-fn who_watches_a_key_notices_that_a_reset_has_deleted_it_9_21() {
+fn reset_invalidates_watched_keys_9_21() {
     let mut lab = formed();
     lab.act(3, |node, _| node.keys.insert_string(b"{b}", b"v"));
     for words in ["READONLY", "WATCH {b}", "MULTI"] {
@@ -278,16 +278,16 @@ fn who_watches_a_key_notices_that_a_reset_has_deleted_it_9_21() {
 }
 
 #[test]
-fn a_published_message_reaches_listeners_of_other_nodes_4_7() {
+fn publish_reaches_subscribers_on_other_nodes_4_7() {
     let mut lab = formed();
     lab.input(1, Input::Command(CLIENT, args(["SUBSCRIBE", "news"]).into()));
     assert_eq!(lab.ask(0, "PUBLISH news hi"), Reply::Int(0));
-    let heard = Reply::Array(["message", "news", "hi"].map(Reply::bulk).to_vec());
-    assert!(lab.replies.contains(&(1, CLIENT, Some(heard))), "{:?}", lab.replies);
+    let message = Reply::Array(["message", "news", "hi"].map(Reply::bulk).to_vec());
+    assert!(lab.replies.contains(&(1, CLIENT, Some(message))), "{:?}", lab.replies);
 }
 
 #[test]
-fn migrate_tells_what_the_target_said_11_16() {
+fn migrate_reports_target_errors_11_16() {
     let mut lab = formed();
     ok(&mut lab, 0, "SET {b} v");
     // Node 1 is not importing the slot yet.
@@ -304,12 +304,12 @@ fn migrate_tells_what_the_target_said_11_16() {
     assert_eq!(lab.ask(0, "EXISTS {b}"), Reply::Int(0));
     assert_eq!(lab.ask(0, "MIGRATE 10.0.0.2 7000 {b} 0 100").text(), Some("NOKEY"));
     ok(&mut lab, 0, "SET {b} v");
-    let nobody = "IOERR error or timeout writing to target instance";
-    assert_eq!(error(&mut lab, 0, "MIGRATE 10.0.0.99 7000 {b} 0 100"), nobody);
+    let unreachable = "IOERR error or timeout writing to target instance";
+    assert_eq!(error(&mut lab, 0, "MIGRATE 10.0.0.99 7000 {b} 0 100"), unreachable);
 }
 
 #[test]
-fn a_transaction_goes_on_after_a_migrate_in_it() {
+fn transaction_resumes_after_migrate() {
     let mut lab = formed();
     ok(&mut lab, 1, &format!("CLUSTER SETSLOT 3300 IMPORTING {}", id(0)));
     ok(&mut lab, 0, "MULTI");
@@ -325,7 +325,7 @@ fn text(lab: &mut Lab, node: usize, words: &str) -> String {
 }
 
 #[test]
-fn subcommands_ignore_case_and_count_their_words_9_0_1() {
+fn subcommands_ignore_case_and_check_arity_9_0_1() {
     let mut lab = formed();
     assert_eq!(text(&mut lab, 0, "cluster MyId"), id(0));
     let unknown = "ERR Unknown subcommand or wrong number of arguments for 'MyId'. Try CLUSTER \
@@ -334,7 +334,7 @@ fn subcommands_ignore_case_and_count_their_words_9_0_1() {
 }
 
 #[test]
-fn bad_numbers_and_slots_have_texts_of_their_own_9_0_5_9_0_6() {
+fn invalid_numbers_and_slots_have_distinct_errors_9_0_5_9_0_6() {
     let mut lab = formed();
     let integer = "ERR value is not an integer or out of range";
     assert_eq!(error(&mut lab, 0, "CLUSTER COUNTKEYSINSLOT x"), integer);
@@ -345,7 +345,7 @@ fn bad_numbers_and_slots_have_texts_of_their_own_9_0_5_9_0_6() {
 }
 
 #[test]
-fn myid_names_who_is_asked_and_a_hard_reset_changes_it_9_3() {
+fn myid_changes_after_hard_reset_9_3() {
     let mut lab = formed();
     for node in 0..4 {
         assert_eq!(text(&mut lab, node, "CLUSTER MYID"), id(node));
@@ -355,7 +355,7 @@ fn myid_names_who_is_asked_and_a_hard_reset_changes_it_9_3() {
 }
 
 #[test]
-fn nodes_lists_everybody_in_the_order_of_my_own_table_9_4() {
+fn nodes_lists_peers_in_table_order_9_4() {
     let mut lab = formed();
     let listed = text(&mut lab, 2, "CLUSTER NODES");
     let order = lab.node(2).bus.table.order().to_vec();
@@ -384,7 +384,7 @@ fn slots_is_empty_where_no_slot_has_an_owner_9_5() {
 }
 
 #[test]
-fn info_tells_the_view_of_who_is_asked_9_6() {
+fn info_reports_the_local_view_9_6() {
     let mut lab = formed();
     ok(&mut lab, 0, "CLUSTER DELSLOTS 16000");
     lab.run(100);
@@ -397,7 +397,7 @@ fn info_tells_the_view_of_who_is_asked_9_6() {
 }
 
 #[test]
-fn flushslots_is_for_nodes_without_keys_9_7() {
+fn flushslots_requires_an_empty_database_9_7() {
     let mut lab = Lab::alone(1);
     ok(&mut lab, 0, "CLUSTER ADDSLOTS 3300");
     lab.act(0, |node, _| node.keys.insert_string(b"{b}", b"v"));
@@ -409,15 +409,15 @@ fn flushslots_is_for_nodes_without_keys_9_7() {
 }
 
 #[test]
-fn saveconfig_saves_at_once_and_to_the_disk_9_11() {
+fn saveconfig_fsyncs_immediately_9_11() {
     let mut lab = formed();
-    lab.forget_records();
+    lab.clear_records();
     ok(&mut lab, 0, "CLUSTER SAVECONFIG");
     assert_eq!(lab.saves, [(0, true)]);
 }
 
 #[test]
-fn countkeysinslot_counts_what_is_here_whoever_owns_the_slot_9_13() {
+fn countkeysinslot_counts_local_keys_9_13() {
     let mut lab = formed();
     ok(&mut lab, 0, "SET {b}1 v");
     ok(&mut lab, 0, "SET {b}2 v");
@@ -429,7 +429,7 @@ fn countkeysinslot_counts_what_is_here_whoever_owns_the_slot_9_13() {
 }
 
 #[test]
-fn info_says_that_this_is_a_cluster_10_4() {
+fn info_reports_cluster_enabled_10_4() {
     let mut lab = formed();
     assert_eq!(text(&mut lab, 0, "INFO cluster"), "# Cluster\r\ncluster_enabled:1\r\n");
 }

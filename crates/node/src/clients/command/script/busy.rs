@@ -1,7 +1,7 @@
 //! Scripts that never finish. Such a script blocks the event loop. After the time limit, other
 //! clients get BUSY errors and can kill it.
 
-use super::ScriptOrder;
+use super::ScriptRequest;
 use crate::Node;
 use crate::clients::client::Block;
 use crate::clients::command::error::CommandResult;
@@ -13,7 +13,7 @@ use sim_store::rules::{ByRelease, Since};
 use sim_store::text::log::Level;
 use sim_store::time::{Millis, Span};
 
-const SLOW_SCRIPT_WORDS: ByRelease<(&str, &str, &str)> =
+const SLOW_SCRIPT_TEXT: ByRelease<(&str, &str, &str)> =
     ByRelease(("Lua slow", "SHA1", ""), &[(Since::redis(7, 0), ("Slow", "name", "."))]);
 const LUA_IS_A_MODULE: Since = Since::valkey(9, 0);
 
@@ -28,48 +28,48 @@ pub(crate) struct BusyScript {
     since: Millis,
     has_written: bool,
     /// The reply that the client gets if the script is killed.
-    farewell: Reply,
+    kill_reply: Reply,
 }
 
 /// Marks a script as busy and blocks its client.
 #[cfg_attr(not(feature = "scripts"), allow(dead_code))]
 pub(super) fn begin(
     call: &mut CommandCall<'_, '_>,
-    order: &ScriptOrder,
+    request: &ScriptRequest,
     has_written: bool,
-    farewell: Reply,
+    kill_reply: Reply,
 ) -> CommandOutcome {
     /// Ten years, which is longer than any simulation.
     const FOR_EVER: Span = Span::secs(10 * 365 * 86_400);
-    let limit = patience(call.node);
+    let limit = busy_threshold(call.node);
     let takes = if limit > 0 { Span::millis(limit as u64) } else { FOR_EVER };
     call.ctx.out.effects.push(Effect::Sleep(takes));
-    let (lua, name, end) = SLOW_SCRIPT_WORDS.get(call.release());
+    let (lua, name, end) = SLOW_SCRIPT_TEXT.get(call.release());
     let text = format_args!(
         "{lua} script detected: still in execution after {limit} milliseconds. You can try killing the \
          script using the {} command. Script {name} is: {}{end}",
-        if order.is_function { "FUNCTION KILL" } else { "SCRIPT KILL" },
-        order.digest
+        if request.is_function { "FUNCTION KILL" } else { "SCRIPT KILL" },
+        request.digest
     );
     call.node.log(call.ctx, Level::Warning, text);
     call.node.clients.scripts.busy = Some(Box::new(BusyScript {
         client: call.client,
         command: call.args.to_vec(),
-        function: order.is_function.then(|| order.digest.clone()),
+        function: request.is_function.then(|| request.digest.clone()),
         since: call.now(),
         has_written,
-        farewell,
+        kill_reply,
     }));
     CommandOutcome::Blocked(Block::Script)
 }
 
 /// Returns the time in milliseconds after which other clients get BUSY errors.
-fn patience(node: &Node) -> i64 {
-    const USUAL: i64 = 5_000;
+fn busy_threshold(node: &Node) -> i64 {
+    const DEFAULT_MS: i64 = 5_000;
     let limit = |name| node.config.get(name)?.parse().ok();
     // The two settings are aliases since Redis 7.0.
     let limits = ["busy-reply-threshold", "lua-time-limit"].into_iter().filter_map(limit);
-    limits.into_iter().find(|limit| *limit != USUAL).unwrap_or(USUAL)
+    limits.into_iter().find(|limit| *limit != DEFAULT_MS).unwrap_or(DEFAULT_MS)
 }
 
 /// Returns the BUSY error if a script is running and this command is not allowed in the meantime.
@@ -79,14 +79,14 @@ pub(in super::super) fn refusal(
     args: &[Vec<u8>],
 ) -> Option<CommandError> {
     let busy = node.clients.scripts.busy.as_ref()?;
-    let says =
+    let has_subcommand =
         |word: &str| args.get(1).is_some_and(|second| second.eq_ignore_ascii_case(word.as_bytes()));
     let is_allowed = match spec.name {
         "auth" | "discard" | "hello" | "multi" | "quit" | "replconf" | "reset" | "unwatch"
         | "watch" => true,
-        "shutdown" => says("nosave"),
-        "script" => busy.function.is_none() && says("kill"),
-        "function" => busy.function.is_some() && (says("kill") || says("stats")),
+        "shutdown" => has_subcommand("nosave"),
+        "script" => busy.function.is_none() && has_subcommand("kill"),
+        "function" => busy.function.is_some() && (has_subcommand("kill") || has_subcommand("stats")),
         _ => false,
     };
     let server = node.config.version.product();
@@ -115,9 +115,9 @@ pub(in super::super) fn kill(call: &mut CommandCall<'_, '_>) -> CommandResult {
         false => (Level::Warning, "Lua script killed by user with SCRIPT KILL.".to_owned()),
     };
     call.node.log(call.ctx, level, format_args!("{text}"));
-    let is_waiting = call.node.clients.get(busy.client).is_some_and(|its| its.block.is_some());
+    let is_waiting = call.node.clients.get(busy.client).is_some_and(|client| client.block.is_some());
     if is_waiting {
-        wait::end_wait(call.node, busy.client, busy.farewell, call.ctx);
+        wait::end_wait(call.node, busy.client, busy.kill_reply, call.ctx);
     }
     Ok(Reply::ok())
 }
@@ -125,10 +125,10 @@ pub(in super::super) fn kill(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Returns the `running_script` field of FUNCTION STATS.
 pub(in super::super) fn running(call: &CommandCall<'_, '_>) -> Reply {
     let Some(busy) = &call.node.clients.scripts.busy else { return Reply::Nil };
-    let lasts = (call.now() - busy.since).0;
+    let duration = (call.now() - busy.since).0;
     Reply::map([
         ("name", Reply::bulk(busy.function.as_deref().unwrap_or_default())),
         ("command", Reply::Array(busy.command.iter().map(Reply::bulk).collect())),
-        ("duration_ms", Reply::Int(lasts)),
+        ("duration_ms", Reply::Int(duration)),
     ])
 }

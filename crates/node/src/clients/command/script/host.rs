@@ -4,11 +4,11 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use super::{ScriptOrder, busy, shebang};
+use super::{ScriptRequest, busy, shebang};
 use crate::Node;
 use crate::clients::command::spec::Action;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, Traits, acl, call, demand,
+    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, CommandFlags, acl, call, memory_demand,
     lookup, propagate, unknown,
 };
 use crate::clients::redirect::{self, Redirect};
@@ -19,7 +19,7 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 use sim_store::script::{
-    self as engine, ScriptCall, ScriptEnding, ScriptHost, ScriptRandom, TextUse,
+    self as engine, ScriptCall, ScriptEnding, ScriptHost, ScriptRandom, ScriptMode,
 };
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
@@ -60,28 +60,28 @@ const READ_ONLY: &str = "-READONLY You can't write against a read only replica."
 const NO_REPLICAS: &str = "-NOREPLICAS Not enough good replicas to write.";
 
 /// Runs a script on behalf of a client.
-pub(super) fn run(call: &mut CommandCall<'_, '_>, order: &ScriptOrder) -> ControlResult {
+pub(super) fn run(call: &mut CommandCall<'_, '_>, request: &ScriptRequest) -> ControlResult {
     let release = call.release();
-    check_flags(call, order)?;
+    check_flags(call, request)?;
     let random = Cell::new(match KEEPS_RANDOM_STATE.is_in(release) {
         true => ScriptRandom(call.node.clients.scripts.random),
         false => ScriptRandom::seeded(0),
     });
-    let (keys, arguments) = call.args[3..].split_at(order.keys);
-    let goal = if order.is_function { TextUse::Function } else { TextUse::Script };
-    let script = ScriptCall { keys, arguments, ..order.call(goal, release) };
+    let (keys, arguments) = call.args[3..].split_at(request.keys);
+    let mode = if request.is_function { ScriptMode::Function } else { ScriptMode::Script };
+    let script = ScriptCall { keys, arguments, ..request.call(mode, release) };
     let outer = propagate::begin(call.node);
     let slot = keys.first().map(|key| Slot::of_key(key));
     let changes = call.node.server.storage.dirty;
     let (client, node) = (call.client, &mut *call.node);
-    let mut host = NodeHost::new(node, call.ctx, client, order, slot);
+    let mut host = NodeHost::new(node, call.ctx, client, request, slot);
     host.node.clients.scripts.is_running = true;
     let (reply, ending) = engine::run(script, &mut host, &random);
     let memory = host.finish(ending);
     call.node.clients.scripts.is_running = false;
     call.node.clients.scripts.random = random.get().0;
     call.node.clients.scripts.is_unreplicated = false;
-    if outer == propagate::Transacting::No {
+    if outer == propagate::MultiState::No {
         propagate::end(call.node, call.ctx);
     }
     memory?;
@@ -89,7 +89,7 @@ pub(super) fn run(call: &mut CommandCall<'_, '_>, order: &ScriptOrder) -> Contro
     // instead of blocking.
     if ending == ScriptEnding::Endless && !call.in_exec {
         let has_written = call.node.server.storage.dirty != changes;
-        return Ok(busy::begin(call, order, has_written, reply));
+        return Ok(busy::begin(call, request, has_written, reply));
     }
     Ok(CommandOutcome::Reply(reply))
 }
@@ -97,23 +97,23 @@ pub(super) fn run(call: &mut CommandCall<'_, '_>, order: &ScriptOrder) -> Contro
 /// Loads a library and returns the functions it registers.
 pub(super) fn functions_of(
     call: &mut CommandCall<'_, '_>,
-    order: &ScriptOrder,
+    request: &ScriptRequest,
 ) -> Result<Vec<LibraryFunction>, CommandError> {
-    let library = order.call(TextUse::Library, call.release());
+    let library = request.call(ScriptMode::Library, call.release());
     let (client, node) = (call.client, &mut *call.node);
-    let mut host = NodeHost::new(node, call.ctx, client, order, None);
+    let mut host = NodeHost::new(node, call.ctx, client, request, None);
     let random = Cell::new(ScriptRandom::seeded(0));
     let (functions, ending) = engine::functions_of(library, &mut host, &random);
     host.finish(ending)?;
     functions.map_err(CommandError::coded)
 }
 
-impl ScriptOrder {
+impl ScriptRequest {
     /// Converts the request to a `ScriptCall` with no keys or arguments.
-    fn call(&self, goal: TextUse, release: Release) -> ScriptCall<'_> {
+    fn call(&self, mode: ScriptMode, release: Release) -> ScriptCall<'_> {
         ScriptCall {
-            goal,
-            text: shebang::without(&self.text, release),
+            mode,
+            text: shebang::strip(&self.text, release),
             digest: &self.digest,
             keys: &[],
             arguments: &[],
@@ -124,12 +124,12 @@ impl ScriptOrder {
 }
 
 /// Rejects a script before it runs if its declared flags conflict with the node's state.
-fn check_flags(call: &CommandCall<'_, '_>, order: &ScriptOrder) -> Result<(), CommandError> {
-    let flags = order.flags;
-    if flags.refuses_clusters && call.node.in_cluster_mode() {
+fn check_flags(call: &CommandCall<'_, '_>, request: &ScriptRequest) -> Result<(), CommandError> {
+    let flags = request.flags;
+    if flags.no_cluster && call.node.in_cluster_mode() {
         return Err(CommandError::err("Can not run script on cluster, 'no-cluster' flag is set."));
     }
-    if !flags.are_declared || flags.only_reads {
+    if !flags.are_declared || flags.no_writes {
         return Ok(());
     }
     let refused = |text: &'static str| Err(CommandError::fixed(&text[1..]));
@@ -152,7 +152,7 @@ struct NodeHost<'a, 'c> {
     node: &'a mut Node,
     ctx: &'a mut Ctx<'c>,
     client: LinkId,
-    order: &'a ScriptOrder,
+    request: &'a ScriptRequest,
     /// The slot of the keys that the script has accessed so far.
     slot: Option<Slot>,
     /// The memory budget's count of refusals when the script started.
@@ -173,13 +173,13 @@ impl ScriptHost for NodeHost<'_, '_> {
         acl::check_in_script(self.node, self.client, spec, &command)?;
         let slot = self.check_slot(spec, &command)?;
         let args = Arc::new(command);
-        let scanned = demand::scanned_bytes(self.node, spec, &args);
+        let scanned = memory_demand::scanned_bytes(self.node, spec, &args);
         let charged = self.ctx.out.memory.work();
         let reply = match call(self.node, self.client, spec, &args, slot, true, self.ctx) {
-            CommandOutcome::Reply(reply) | CommandOutcome::Farewell(reply) => reply,
+            CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => reply,
             CommandOutcome::Replies(replies) => replies.into_iter().next().unwrap_or(Reply::Nil),
             // Commands never block inside a script.
-            CommandOutcome::Blocked(_) | CommandOutcome::Awaits(_) => Reply::NilArray,
+            CommandOutcome::Blocked(_) | CommandOutcome::Migrating(_) => Reply::NilArray,
         };
         self.processed_bytes += scanned + self.ctx.out.memory.work().wrapping_sub(charged);
         if let Some(error) = reply.error().filter(|_| !COUNTS_ERRORS_ONCE.is_in(release)) {
@@ -219,8 +219,8 @@ impl ScriptHost for NodeHost<'_, '_> {
         self.node.log(self.ctx, level, format_args!("{}", String::from_utf8_lossy(text)));
     }
 
-    fn set_replication(&mut self, goes: bool) {
-        self.node.clients.scripts.is_unreplicated = !goes;
+    fn set_replication(&mut self, is_replicated: bool) {
+        self.node.clients.scripts.is_unreplicated = !is_replicated;
     }
 }
 
@@ -229,11 +229,11 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         node: &'a mut Node,
         ctx: &'a mut Ctx<'c>,
         client: LinkId,
-        order: &'a ScriptOrder,
+        request: &'a ScriptRequest,
         slot: Option<Slot>,
     ) -> NodeHost<'a, 'c> {
         let refusals = ctx.out.memory.refusals();
-        NodeHost { node, ctx, client, order, slot, refusals, processed_bytes: 0 }
+        NodeHost { node, ctx, client, request, slot, refusals, processed_bytes: 0 }
     }
 
     /// Releases the Lua heap. Fails if the script has exceeded the memory budget.
@@ -255,7 +255,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
             }
             return Err(UNKNOWN_COMMAND.get(release).to_owned());
         };
-        if !spec.takes(command.len()) {
+        if !spec.accepts_argc(command.len()) {
             return Err(WRONG_ARITY.get(release).to_owned());
         }
         Ok(Some(spec))
@@ -266,15 +266,15 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         let release = self.node.config.version.release();
         let may_wait =
             ALLOWS_BLOCKING_COMMANDS.is_in(release) && spec.categories.contains(&"blocking");
-        if spec.traits.any(Traits::NOSCRIPT) && !may_wait {
+        if spec.flags.any(CommandFlags::NOSCRIPT) && !may_wait {
             return Err(NOT_ALLOWED.get(release).to_owned());
         }
-        let may_write = Traits::WRITE | Traits::MAY_REPLICATE;
-        let refusal = match spec.traits {
-            traits if self.order.flags.only_reads && traits.any(may_write) => {
+        let may_write = CommandFlags::WRITE | CommandFlags::MAY_REPLICATE;
+        let refusal = match spec.flags {
+            traits if self.request.flags.no_writes && traits.any(may_write) => {
                 "Write commands are not allowed from read-only scripts."
             }
-            traits if !traits.any(Traits::WRITE) => return Ok(()),
+            traits if !traits.any(CommandFlags::WRITE) => return Ok(()),
             _ if self.node.refuses_writes() => READ_ONLY,
             _ if self.node.lacks_good_replicas() => NO_REPLICAS,
             _ => return Ok(()),
@@ -284,11 +284,11 @@ impl<'a, 'c> NodeHost<'a, 'c> {
 
     /// Checks that this node serves the command's keys, and returns their slot (§11.14).
     fn check_slot(&mut self, spec: &'static Spec, command: &Args) -> Result<Option<Slot>, String> {
-        let standing = self.node.clients.get(self.client).map(|client| client.standing());
-        let standing = standing.unwrap_or_default();
-        let slot = redirect::check(self.node, self.client, standing, spec, command, self.ctx)
+        let client_flags = self.node.clients.get(self.client).map(|client| client.flags());
+        let client_flags = client_flags.unwrap_or_default();
+        let slot = redirect::check(self.node, self.client, client_flags, spec, command, self.ctx)
             .map_err(|redirect| self.refusal(spec, redirect))?;
-        let flags = self.order.flags;
+        let flags = self.request.flags;
         if flags.are_declared && !flags.crosses_slots && slot.is_some() {
             if self.slot.is_some_and(|first| Some(first) != slot) {
                 return Err(
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_script_writes_goes_to_the_replicas() {
+    fn script_writes_are_replicated() {
         let mut lab = Lab::formed(3, 3, 15_000);
         lab.run(4_000);
         let client = crate::lab::CLIENT;
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn a_script_is_not_redirected_but_fails_11_14() {
+    fn script_fails_on_non_local_key_11_14() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(4_000);
         let client = crate::lab::CLIENT;
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_of_6_2_know_the_scripts_of_their_master() {
+    fn script_cache_is_replicated_in_6_2() {
         let mut lab = Lab::formed(3, 3, 15_000);
         lab.run(4_000);
         let load = args(["SCRIPT", "LOAD", "return 5"]);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{ScriptOrder, functions_of, is_name, run, shebang};
+use super::{ScriptRequest, functions_of, is_name, run, shebang};
 use crate::clients::command::error::{integer, text};
 use crate::clients::command::{CommandCall, CommandError, ControlResult};
 use sim_store::keys::library::{Library, LibraryFunction};
@@ -14,26 +14,26 @@ const BAD_NAME: &str = "ERR Library names can only contain letters, numbers, or 
 /// Implements `FCALL function numkeys [key …] [argument …]`.
 pub(in super::super) fn fcall(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let libraries = Arc::clone(&call.node.keys.libraries);
-    let name = text(call.word(1));
+    let name = text(call.arg(1));
     let Some((library, function)) = libraries.find(&name) else {
         return Err(CommandError::err("Function not found"));
     };
     let keys =
-        integer(call.word(2)).map_err(|_| CommandError::err("Bad number of keys provided"))?;
+        integer(call.arg(2)).map_err(|_| CommandError::err("Bad number of keys provided"))?;
     let keys = super::key_count(call, keys)?;
     let flags = shebang::of_function(function);
-    if call.spec.name.ends_with("_ro") && !flags.only_reads {
+    if call.spec.name.ends_with("_ro") && !flags.no_writes {
         let text = "Can not execute a script with write flag using *_ro command.";
         return Err(CommandError::err(text));
     }
-    let order = ScriptOrder {
+    let request = ScriptRequest {
         text: Arc::clone(&library.code),
         digest: function.name.clone(),
         is_function: true,
         flags,
         keys,
     };
-    run(call, &order)
+    run(call, &request)
 }
 
 /// Loads a library and returns its name and functions.
@@ -42,18 +42,18 @@ pub(in super::super) fn load(
     code: &[u8],
 ) -> Result<(String, Library), CommandError> {
     let name = name_of(code)?;
-    let order = ScriptOrder {
+    let request = ScriptRequest {
         text: code.into(),
         digest: String::new(),
         is_function: true,
         flags: shebang::ScriptFlags::default(),
         keys: 0,
     };
-    let functions: Vec<LibraryFunction> = functions_of(call, &order)?;
+    let functions: Vec<LibraryFunction> = functions_of(call, &request)?;
     if functions.is_empty() {
         return Err(CommandError::err("No functions registered"));
     }
-    Ok((name, Library { code: order.text, functions }))
+    Ok((name, Library { code: request.text, functions }))
 }
 
 /// Parses the library name from a shebang line such as `#!lua name=mylib`.

@@ -14,11 +14,11 @@ const HAS_PLUGGABLE_ENGINES: Since = Since::VALKEY;
 pub(super) struct ScriptFlags {
     /// True if the script has a shebang. Otherwise each command is checked when it is called.
     pub(super) are_declared: bool,
-    pub(super) only_reads: bool,
+    pub(super) no_writes: bool,
     /// The `allow-cross-slot-keys` flag.
     pub(super) crosses_slots: bool,
     pub(super) allows_stale: bool,
-    pub(super) refuses_clusters: bool,
+    pub(super) no_cluster: bool,
 }
 
 /// Returns the flags that a function was registered with.
@@ -26,10 +26,10 @@ pub(super) fn of_function(function: &LibraryFunction) -> ScriptFlags {
     let has = |flag: &str| function.flags.contains(&flag);
     ScriptFlags {
         are_declared: true,
-        only_reads: has("no-writes"),
+        no_writes: has("no-writes"),
         crosses_slots: has("allow-cross-slot-keys"),
         allows_stale: has("allow-stale"),
-        refuses_clusters: has("no-cluster"),
+        no_cluster: has("no-cluster"),
     }
 }
 
@@ -61,10 +61,10 @@ pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, Comma
         };
         for name in names.split(',') {
             match name {
-                "no-writes" => flags.only_reads = true,
+                "no-writes" => flags.no_writes = true,
                 "allow-cross-slot-keys" => flags.crosses_slots = true,
                 "allow-stale" => flags.allows_stale = true,
-                "no-cluster" => flags.refuses_clusters = true,
+                "no-cluster" => flags.no_cluster = true,
                 "allow-oom" | "" => {}
                 _ => {
                     let text =
@@ -78,7 +78,7 @@ pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, Comma
 }
 
 /// Strips the shebang but keeps its newline, so that line numbers in errors stay correct.
-pub(super) fn without(script: &[u8], release: Release) -> &[u8] {
+pub(super) fn strip(script: &[u8], release: Release) -> &[u8] {
     if !HAS_SHEBANG.is_in(release) || !script.starts_with(b"#!") {
         return script;
     }

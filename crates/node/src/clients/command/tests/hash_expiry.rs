@@ -5,17 +5,17 @@ use sim_store::resp::Reply;
 use sim_store::rules::Version;
 
 #[test]
-fn a_field_dies_at_the_replica_too_and_a_hash_with_its_last_one() {
+fn field_expiry_is_replicated_and_deletes_empty_hash() {
     let mut lab = Lab::formed(3, 3, 15_000);
-    lab.follow_version(Version::named("redis-8.2").unwrap());
+    lab.set_version(Version::named("redis-8.2").unwrap());
     lab.run(4_000);
     lab.ask(0, "HSET {b} a 1 c 2");
     lab.ask(0, "HPEXPIRE {b} 500 FIELDS 1 a");
     lab.ask(3, "READONLY");
-    let lasts = lab.ask(3, "HPTTL {b} FIELDS 1 a");
+    let ttl = lab.ask(3, "HPTTL {b} FIELDS 1 a");
     assert!(
-        matches!(&lasts, Reply::Array(it) if matches!(it[0], Reply::Int(1..=500))),
-        "{lasts:?}"
+        matches!(&ttl, Reply::Array(it) if matches!(it[0], Reply::Int(1..=500))),
+        "{ttl:?}"
     );
     lab.run(1_000);
     assert_eq!(lab.ask(3, "HGETALL {b}"), Reply::Array(vec![Reply::bulk("c"), Reply::bulk("2")]));
@@ -27,9 +27,9 @@ fn a_field_dies_at_the_replica_too_and_a_hash_with_its_last_one() {
 }
 
 #[test]
-fn fields_keep_their_time_when_their_hash_is_dumped() {
+fn field_ttls_survive_dump_and_restore() {
     let mut lab = Lab::formed(3, 0, 15_000);
-    lab.follow_version(Version::named("valkey-9.1").unwrap());
+    lab.set_version(Version::named("valkey-9.1").unwrap());
     lab.run(4_000);
     lab.ask(0, "HSET {b} a 1 c 2");
     lab.ask(0, "HPEXPIREAT {b} 4000000000123 FIELDS 1 a");

@@ -75,7 +75,7 @@ fn same_keys(lab: &mut Lab, after: &str) {
 }
 
 #[test]
-fn a_replica_has_what_its_master_has_after_every_kind_of_write() {
+fn replica_matches_master_after_every_write() {
     let mut lab = Lab::formed(3, 1, 5_000);
     lab.run(3_000);
     for words in WRITES.lines() {
@@ -87,7 +87,7 @@ fn a_replica_has_what_its_master_has_after_every_kind_of_write() {
 }
 
 #[test]
-fn what_a_client_waited_for_is_gone_at_the_replica_too() {
+fn serving_a_blocked_client_is_replicated() {
     let mut lab = Lab::formed(3, 1, 5_000);
     lab.run(3_000);
     lab.ask(0, "XGROUP CREATE {b}s g 0 MKSTREAM");

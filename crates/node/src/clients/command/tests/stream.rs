@@ -6,11 +6,11 @@ use sim_store::resp::{Reply, args};
 
 const READER: LinkId = LinkId(2_000_001);
 
-fn say(lab: &mut Lab, node: usize, words: &str) {
+fn send(lab: &mut Lab, node: usize, words: &str) {
     lab.input(node, Input::Command(READER, args(words.split(' ')).into()));
 }
 
-fn told(lab: &Lab) -> Vec<Reply> {
+fn replies(lab: &Lab) -> Vec<Reply> {
     let own = lab.replies.iter().filter(|(_, to, _)| *to == READER);
     own.filter_map(|(.., reply)| reply.clone()).collect()
 }
@@ -19,17 +19,17 @@ fn told(lab: &Lab) -> Vec<Reply> {
 fn waiting_at_replica() -> Lab {
     let mut lab = Lab::formed(3, 1, 5_000);
     lab.run(3_000);
-    say(&mut lab, 3, "READONLY");
-    say(&mut lab, 3, "XREAD BLOCK 0 STREAMS {b} 0");
+    send(&mut lab, 3, "READONLY");
+    send(&mut lab, 3, "XREAD BLOCK 0 STREAMS {b} 0");
     lab.replies.clear();
     lab
 }
 
 #[test]
-fn who_waits_at_a_replica_reads_what_the_master_writes_11_13() {
+fn blocked_xread_on_replica_sees_master_write_11_13() {
     let mut lab = waiting_at_replica();
     lab.run(2_000);
-    assert_eq!(told(&lab), [], "the client stays blocked on the replica");
+    assert_eq!(replies(&lab), [], "the client stays blocked on the replica");
     let added = lab.ask(0, "XADD {b} * foo bar");
     let item = Reply::Array(vec![
         added.clone(),
@@ -39,13 +39,13 @@ fn who_waits_at_a_replica_reads_what_the_master_writes_11_13() {
     let Reply::Bulk(text) = added else { panic!("expected an ID") };
     assert_eq!(text, format!("{}-0", lab.now.millis().0).as_bytes());
     lab.replies.retain(|(node, ..)| *node == 3);
-    assert_eq!(told(&lab), [Reply::Array(vec![of_key])]);
+    assert_eq!(replies(&lab), [Reply::Array(vec![of_key])]);
     let keys = lab.node(0).keys.clone();
     assert_eq!(keys, lab.node(3).keys, "the replica uses the ID that the master generated");
 }
 
 #[test]
-fn who_waits_at_a_replica_is_sent_away_when_the_slot_leaves_its_master_11_13() {
+fn blocked_xread_on_replica_is_redirected_when_slot_moves_11_13() {
     let mut lab = waiting_at_replica();
     let owner = lab.peer(3, 1);
     lab.act(3, |node, _| {
@@ -53,11 +53,11 @@ fn who_waits_at_a_replica_is_sent_away_when_the_slot_leaves_its_master_11_13() {
         node.bus.add_slot(slot(3_300), owner);
     });
     lab.run(1_100);
-    assert_eq!(told(&lab), [Reply::Error("MOVED 3300 10.0.0.2:7000".to_owned())]);
+    assert_eq!(replies(&lab), [Reply::Error("MOVED 3300 10.0.0.2:7000".to_owned())]);
 }
 
 #[test]
-fn an_id_follows_the_clock_unless_that_went_back() {
+fn generated_ids_never_go_backwards() {
     let mut lab = Lab::formed(3, 1, 5_000);
     lab.run(3_000);
     let ahead = lab.now.millis().0 + 10_000;

@@ -4,13 +4,13 @@
 //! negation.
 
 use crate::runner::interpreter::conditions::{
-    WatchedCondition, entries_for, epochs_differ, looks, number, status_word,
+    WatchedCondition, entries_for, epochs_differ, matches_sight, number, status_word,
 };
 use crate::runner::interpreter::reasons::{DownReason, listed, name_of};
 use crate::runner::interpreter::view::{ClusterView, KeyValue, PeerEntry};
 use sim_engine::network::NodeNo;
-use sim_scenario::condition::{Condition, Operand, SIGHTS, Sight};
-use sim_scenario::units::several;
+use sim_scenario::condition::{Condition, Operand, PEER_STATUSES, PeerStatus};
+use sim_scenario::units::plural;
 use sim_store::slot::Slot;
 
 /// The number of nodes to describe when there is no counterexample.
@@ -22,7 +22,7 @@ impl WatchedCondition<'_> {
         let name = |node: &NodeNo| self.plan.name(*node);
         let of_node = |node: &NodeNo, describe: &dyn Fn() -> String| match view.state_ok(*node) {
             Some(_) => format!("{} {}", name(node), describe()),
-            None if view.is_silent(*node) => format!("{} is not responding", name(node)),
+            None if view.is_unresponsive(*node) => format!("{} is not responding", name(node)),
             None if view.is_up(*node) => format!("{} is not in cluster mode", name(node)),
             None => format!("{} is not running", name(node)),
         };
@@ -58,7 +58,7 @@ impl WatchedCondition<'_> {
                 of_node(node, &|| format!("reports {}", state(&down_reason(*node), false)))
             }
             Condition::Knows(node, _) => of_node(node, &|| {
-                format!("knows {}", several(view.known_nodes(*node).unwrap_or(0), "node"))
+                format!("knows {}", plural(view.known_nodes(*node).unwrap_or(0), "node"))
             }),
             Condition::Field(node, field, _, operand) => of_node(node, &|| {
                 let info = view.info(*node).unwrap_or_default();
@@ -81,7 +81,7 @@ impl WatchedCondition<'_> {
             }),
             Condition::Key(node, key, _) => match view.key(*node, key) {
                 Some(value) => format!("{} {}", name(node), describe_key(key, &value)),
-                None if view.is_silent(*node) => format!("{} is not responding", name(node)),
+                None if view.is_unresponsive(*node) => format!("{} is not responding", name(node)),
                 None => format!("{} is not running", name(node)),
             },
             Condition::Output(text) => describe_output(self.output.trim_end(), text),
@@ -104,9 +104,9 @@ impl WatchedCondition<'_> {
 
     /// Describes a node table entry using the flag names of the condition language.
     fn flags(&self, view: &dyn ClusterView, peer: &PeerEntry) -> String {
-        let sights = SIGHTS.iter().filter(|(_, sight)| looks(peer, *sight));
-        let words = sights.map(|&(word, sight)| match (sight, peer.master) {
-            (Sight::Replica, Some(master)) => {
+        let statuses = PEER_STATUSES.iter().filter(|(_, status)| matches_sight(peer, *status));
+        let words = statuses.map(|&(word, status)| match (status, peer.master) {
+            (PeerStatus::Replica, Some(master)) => {
                 format!("{word} of {}", name_of(self.plan, view, master))
             }
             _ => word.to_owned(),
@@ -160,8 +160,8 @@ impl WatchedCondition<'_> {
         }
         let describe = |(answer, names): &(T, Vec<String>)| {
             let several = names.len() > 1;
-            let say = if several { "report" } else { "reports" };
-            format!("{} {say} {}", listed(names), words(answer, several))
+            let verb = if several { "report" } else { "reports" };
+            format!("{} {verb} {}", listed(names), words(answer, several))
         };
         match answers.as_slice() {
             [] => NONE_RUNS.to_owned(),
@@ -173,7 +173,7 @@ impl WatchedCondition<'_> {
 fn state(reason: &Option<DownReason>, several: bool) -> String {
     match reason {
         None => "ok".to_owned(),
-        Some(reason) => format!("fail: {}", reason.words(several)),
+        Some(reason) => format!("fail: {}", reason.describe(several)),
     }
 }
 

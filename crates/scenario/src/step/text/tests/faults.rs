@@ -4,14 +4,14 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use crate::step::Pattern;
-use crate::step::sabotage::MESSAGES;
+use crate::step::faults::MESSAGES;
 use crate::step::text::tests::any::{groups, node, nodes, one_of, some_ways, span, spans, ways};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Delay;
 use sim_engine::world::Fault;
 use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_engine::world::schedule::RandomPartitions;
-use sim_engine::world::traps::{MessageMatch, Trap};
+use sim_engine::world::interception::{MessageMatch, Interception};
 use sim_node::Milestone;
 use sim_store::time::Time;
 
@@ -55,10 +55,10 @@ pub(super) fn faults() -> impl Strategy<Value = Vec<Fault>> {
             every(ways, &|from, to| Fault::Loss(from.into(), to.into(), share))
         }),
         (ways(), one_of(&MESSAGES), 1_u32..1_000).prop_map(move |(ways, kind, count)| {
-            every(ways, &|from, to| Fault::Trap((from, to, kind.into()), Trap::Lose(count)))
+            every(ways, &|from, to| Fault::Trap((from, to, kind.into()), Interception::Lose(count)))
         }),
         (ways(), messages).prop_map(move |(ways, messages)| {
-            every(ways, &|from, to| Fault::Trap((from, to, messages), Trap::Hold))
+            every(ways, &|from, to| Fault::Trap((from, to, messages), Interception::Hold))
         }),
         ways().prop_map(move |ways| every(ways, &Fault::Release)),
     ];

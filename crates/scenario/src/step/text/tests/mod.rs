@@ -13,10 +13,10 @@ use proptest::sample::select;
 
 use super::*;
 use crate::condition::Condition;
-use crate::inquiry::{Asked, Inquiry};
-use crate::step::{Nameable, ProcessAction, Selector, WorkloadOperand, WorkloadQuestion};
+use crate::inquiry::{QueryTarget, ClientQuery};
+use crate::step::{LetValue, ProcessAction, Selector, WorkloadOperand, WorkloadAssertion};
 use crate::units::SpanRange;
-use crate::words::Counted;
+use crate::words::ArgTemplate;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::Site;
 use sim_engine::network::graph::Delay;
@@ -33,7 +33,7 @@ fn word_of(length: &'static str) -> impl Strategy<Value = String> {
     length.prop_filter("reserved name", |name| !matches!(name.as_str(), "n" | "round"))
 }
 
-fn nameable() -> impl Strategy<Value = Nameable> {
+fn nameable() -> impl Strategy<Value = LetValue> {
     let selector = prop_oneof![
         select(vec![Selector::AnyNode, Selector::AnyMaster, Selector::AnyReplica]),
         slot().prop_map(Selector::OwnerOf),
@@ -41,18 +41,18 @@ fn nameable() -> impl Strategy<Value = Nameable> {
         node().prop_map(Selector::MasterOf),
     ];
     prop_oneof![
-        selector.prop_map(Nameable::Node),
-        (node(), field()).prop_map(|(node, field)| Nameable::Number(node, field))
+        selector.prop_map(LetValue::Node),
+        (node(), field()).prop_map(|(node, field)| LetValue::Number(node, field))
     ]
 }
 
-fn workload_question() -> impl Strategy<Value = WorkloadQuestion> {
+fn workload_question() -> impl Strategy<Value = WorkloadAssertion> {
     let figure = || one_of(&Figure::ALL);
     let operand = prop_oneof![
         any::<u64>().prop_map(WorkloadOperand::Number),
         figure().prop_map(WorkloadOperand::Figure)
     ];
-    (figure(), comparison(), operand).prop_map(|(figure, comparison, operand)| WorkloadQuestion {
+    (figure(), comparison(), operand).prop_map(|(figure, comparison, operand)| WorkloadAssertion {
         figure,
         comparison,
         operand,
@@ -95,10 +95,10 @@ fn kinds(roster: &Roster) -> Vec<BoxedStrategy<Step>> {
     let output = text().prop_map(|text| Step::Expect(Condition::Output(text)));
     let listens = (command(), vec(text(), 1..3)).prop_map(|(command, channels)| {
         let words = std::iter::once("subscribe".to_owned()).chain(channels);
-        let command = Inquiry { command: words.map(Counted::plain).collect(), ..command };
-        Step::Listen(Inquiry { times: 1, counts: false, asked: Asked::Running, ..command })
+        let command = ClientQuery { command: words.map(ArgTemplate::plain).collect(), ..command };
+        Step::Listen(ClientQuery { times: 1, counts: false, asked: QueryTarget::Running, ..command })
     });
-    let remark = "[ -~ü“]{0,20}".prop_map(|text| Step::Note(text.trim().to_owned()));
+    let comment = "[ -~ü“]{0,20}".prop_map(|text| Step::Note(text.trim().to_owned()));
     vec![
         program(roster).prop_map(Step::Command).boxed(),
         (one_of(&ProcessAction::ALL), nodes())
@@ -129,7 +129,7 @@ fn kinds(roster: &Roster) -> Vec<BoxedStrategy<Step>> {
         .boxed(),
         (name(), nameable()).prop_map(|(name, what)| Step::Let(name, what)).boxed(),
         nodes().prop_map(Step::Log).boxed(),
-        remark.prop_filter("nested braces", |step| !format!("{step:?}").contains("{{")).boxed(),
+        comment.prop_filter("nested braces", |step| !format!("{step:?}").contains("{{")).boxed(),
         Just(Step::Ask).boxed(),
         (nodes(), 1..50_000_u16)
             .prop_map(|(nodes, port)| Step::RestartAt(nodes[0], ([10, 0, 0, 9], port).into()))
@@ -144,7 +144,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 4))]
 
     #[test]
-    fn every_kind_of_step_is_read_as_it_was_written(
+    fn every_kind_of_step_round_trips(
         (roster, steps) in rosters().prop_flat_map(|roster| (Just(roster.clone()), kinds(&roster)))
     ) {
         for (number, step) in steps.into_iter().enumerate() {
@@ -158,7 +158,7 @@ proptest! {
             else {
                 panic!("{first:?}")
             };
-            prop_assert_eq!(again, untyped(&step));
+            prop_assert_eq!(again, without_input(&step));
             let typed = match &step {
                 Step::Command(Command::RedisCli(cli)) => cli.typed.clone(),
                 _ => Vec::new(),
@@ -170,7 +170,7 @@ proptest! {
     }
 
     #[test]
-    fn times_are_read_as_they_were_written(
+    fn timing_round_trips(
         at in prop::option::of(span()),
         after in limit(),
         lasts in limit(),
@@ -205,8 +205,8 @@ fn schedule() -> Schedule {
 }
 
 #[test]
-fn a_schedule_becomes_lines_that_go_on_beside_the_script() {
-    let lines = beside_the_script(&schedule(), Time(500), &roster()).unwrap();
+fn schedule_is_written_as_delayed_steps() {
+    let lines = schedule_lines(&schedule(), Time(500), &roster()).unwrap();
     let expected = [
         "after 500us kill 7000",
         "after 1ms segfault 7000",
@@ -219,12 +219,12 @@ fn a_schedule_becomes_lines_that_go_on_beside_the_script() {
         "start 7000",
     ];
     assert_eq!(lines, expected);
-    let early = beside_the_script(&schedule(), Time(501), &roster());
-    assert_eq!(early, Err(Unsayable::TooEarly(Fault::Start(NodeNo(0)))));
+    let early = schedule_lines(&schedule(), Time(501), &roster());
+    assert_eq!(early, Err(UnwritableStep::TooEarly(Fault::Start(NodeNo(0)))));
 }
 
 #[test]
-fn what_no_step_does_is_said_and_not_written() {
+fn unwritable_steps_are_errors() {
     let node = NodeNo(0);
     let clients = [
         Fault::Cut(vec![(node.into(), Site::Beside(node))]),
@@ -234,7 +234,7 @@ fn what_no_step_does_is_said_and_not_written() {
     ];
     for fault in clients {
         let step = Step::Disturb(vec![fault.clone()]);
-        assert_eq!(step.lines(&roster()), Err(Unsayable::NoStep(fault)));
+        assert_eq!(step.lines(&roster()), Err(UnwritableStep::NoStep(fault)));
     }
     let jump = |node, by| Fault::ClockJump(NodeNo(node), by);
     let misread = [
@@ -245,11 +245,11 @@ fn what_no_step_does_is_said_and_not_written() {
         Step::Process(ProcessAction::Kill, vec![node, node]),
         Step::Note("two\nlines".to_owned()),
         Step::Note("{{round}}".to_owned()),
-        Step::Let("round".to_owned(), Nameable::Node(Selector::AnyNode)),
+        Step::Let("round".to_owned(), LetValue::Node(Selector::AnyNode)),
         Step::Expect(Condition::Every(Vec::new())),
     ];
     for step in misread {
         let lines = step.lines(&roster());
-        assert!(matches!(lines, Err(Unsayable::Misread { .. })), "{lines:?}");
+        assert!(matches!(lines, Err(UnwritableStep::Misread { .. })), "{lines:?}");
     }
 }

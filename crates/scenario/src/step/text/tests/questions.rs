@@ -4,10 +4,10 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use crate::condition::{COMPARISONS, Comparison, Condition, Field, Operand, SIGHTS, STATES};
-use crate::inquiry::{Asked, Inquiry, Test};
+use crate::condition::{COMPARISONS, Comparison, Condition, Field, Operand, PEER_STATUSES, STATES};
+use crate::inquiry::{QueryTarget, ClientQuery, ReplyCheck};
 use crate::step::text::tests::any::{NODES, all, node, nodes, one_of, text};
-use crate::words::{Counted, Word};
+use crate::words::{ArgTemplate, Word};
 use sim_engine::network::NodeNo;
 use sim_store::slot::Slot;
 
@@ -28,7 +28,7 @@ pub(super) fn predicate(of: NodeNo) -> impl Strategy<Value = Condition> {
         any::<bool>().prop_map(move |up| Condition::Running(of, up)),
         one_of(&STATES).prop_map(move |state| Condition::State(of, state)),
         (1..=u64::from(NODES)).prop_map(move |count| Condition::Knows(of, count)),
-        (node(), one_of(&SIGHTS)).prop_map(move |(other, sight)| Condition::Sees(of, other, sight)),
+        (node(), one_of(&PEER_STATUSES)).prop_map(move |(other, status)| Condition::Sees(of, other, status)),
         (field(), comparison(), operand)
             .prop_map(move |(field, how, operand)| Condition::Field(of, field, how, operand)),
         (text(), text()).prop_map(move |(key, value)| Condition::Key(of, key, value)),
@@ -41,7 +41,7 @@ pub(super) fn of_each(first: &Condition) -> Condition {
         Condition::Running(_, up) => Condition::Running(node, up),
         Condition::State(_, state) => Condition::State(node, state),
         Condition::Knows(_, count) => Condition::Knows(node, count),
-        Condition::Sees(_, other, sight) => Condition::Sees(node, other, sight),
+        Condition::Sees(_, other, status) => Condition::Sees(node, other, status),
         Condition::Field(_, field, how, operand) => Condition::Field(node, field, how, operand),
         Condition::Key(_, key, value) => Condition::Key(node, key, value),
         other => other,
@@ -70,11 +70,11 @@ pub(super) fn condition() -> impl Strategy<Value = Condition> {
 }
 
 /// Generates an argument, which may contain an active `{n}` if `counts` is true.
-pub(super) fn counted(counts: bool) -> impl Strategy<Value = Counted> {
+pub(super) fn counted(counts: bool) -> impl Strategy<Value = ArgTemplate> {
     let numbered = |text: String| {
-        Counted::new(&Word { text, span: 0..0, at: 0, quoted: true, meant: Vec::new() })
+        ArgTemplate::new(&Word { text, span: 0..0, at: 0, quoted: true, meant: Vec::new() })
     };
-    let plain = text().prop_map(Counted::plain);
+    let plain = text().prop_map(ArgTemplate::plain);
     match counts {
         true => prop_oneof![plain, "(\\{n\\}|[a:]){0,4}".prop_map(numbered)].boxed(),
         false => plain.boxed(),
@@ -82,60 +82,60 @@ pub(super) fn counted(counts: bool) -> impl Strategy<Value = Counted> {
 }
 
 /// Generates a command with its targets and repeat count.
-pub(super) fn command() -> impl Strategy<Value = Inquiry> {
-    let asked = prop_oneof![
-        nodes().prop_map(Asked::Nodes),
-        Just(Asked::Running),
-        node().prop_map(Asked::Cluster)
+pub(super) fn command() -> impl Strategy<Value = ClientQuery> {
+    let target = prop_oneof![
+        nodes().prop_map(QueryTarget::Nodes),
+        Just(QueryTarget::Running),
+        node().prop_map(QueryTarget::Cluster)
     ];
     let times = prop::option::of(1_u64..1_000);
-    (asked, times).prop_flat_map(|(asked, times)| {
+    (target, times).prop_flat_map(|(asked, times)| {
         let words = vec(counted(times.is_some()), 0..4);
         words.prop_map(move |mut command| {
-            command.insert(0, Counted::plain("set".to_owned()));
+            command.insert(0, ArgTemplate::plain("set".to_owned()));
             let (times, counts) = (times.unwrap_or(1), times.is_some());
-            let (field, test) = (None, Test::Answered);
-            Inquiry { negated: false, times, counts, asked: asked.clone(), command, field, test }
+            let (field, test) = (None, ReplyCheck::Answered);
+            ClientQuery { negated: false, times, counts, asked: asked.clone(), command, field, test }
         })
     })
 }
 
-pub(super) fn test(counts: bool, can_differ: bool) -> impl Strategy<Value = Test> {
+pub(super) fn test(counts: bool, can_differ: bool) -> impl Strategy<Value = ReplyCheck> {
     let text = || counted(counts);
     let number = comparison().prop_filter("`=` is parsed as a string comparison", |how| *how != Comparison::Equal);
     let compares = if can_differ {
-        vec![Test::Same, Test::Different]
+        vec![ReplyCheck::Same, ReplyCheck::Different]
     } else {
-        vec![Test::Equal(Counted::plain("OK".to_owned()))]
+        vec![ReplyCheck::Equal(ArgTemplate::plain("OK".to_owned()))]
     };
     prop_oneof![
-        text().prop_map(Test::Equal),
-        (number, any::<i64>()).prop_map(|(how, number)| Test::Number(how, number)),
-        text().prop_map(Test::Contains),
+        text().prop_map(ReplyCheck::Equal),
+        (number, any::<i64>()).prop_map(|(how, number)| ReplyCheck::Number(how, number)),
+        text().prop_map(ReplyCheck::Contains),
         (text(), comparison(), any::<u64>())
-            .prop_map(|(text, how, times)| Test::ContainsTimes(text, how, times)),
-        text().prop_map(Test::Matches),
+            .prop_map(|(text, how, times)| ReplyCheck::ContainsTimes(text, how, times)),
+        text().prop_map(ReplyCheck::Matches),
         select(compares),
     ]
 }
 
-pub(super) fn inquiry() -> impl Strategy<Value = Inquiry> {
-    let of_info = (nodes(), text()).prop_map(|(nodes, field)| Inquiry {
+pub(super) fn inquiry() -> impl Strategy<Value = ClientQuery> {
+    let of_info = (nodes(), text()).prop_map(|(nodes, field)| ClientQuery {
         negated: false,
         times: 1,
         counts: false,
-        asked: Asked::Nodes(nodes),
-        command: ["info", "everything"].map(|word| Counted::plain(word.to_owned())).into(),
+        asked: QueryTarget::Nodes(nodes),
+        command: ["info", "everything"].map(|word| ArgTemplate::plain(word.to_owned())).into(),
         field: Some(field),
-        test: Test::Answered,
+        test: ReplyCheck::Answered,
     });
     prop_oneof![command(), of_info].prop_flat_map(|inquiry| {
         let several = match &inquiry.asked {
-            Asked::Nodes(nodes) => nodes.len() > 1,
-            Asked::Running => true,
-            Asked::Cluster(_) => false,
+            QueryTarget::Nodes(nodes) => nodes.len() > 1,
+            QueryTarget::Running => true,
+            QueryTarget::Cluster(_) => false,
         };
-        (test(inquiry.counts, several), any::<bool>()).prop_map(move |(test, negated)| Inquiry {
+        (test(inquiry.counts, several), any::<bool>()).prop_map(move |(test, negated)| ClientQuery {
             negated,
             test,
             ..inquiry.clone()

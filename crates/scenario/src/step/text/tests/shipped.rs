@@ -9,8 +9,8 @@ use crate::{load, parse};
 /// Returns the bundled scenarios and `rich.toml`.
 fn shipped() -> Vec<(String, Vec<u8>)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let folders = ["scenarios", "scenarios/redis-suite"].map(|folder| root.join(folder));
-    let files = folders.iter().flat_map(|folder| folder.read_dir().unwrap());
+    let directories = ["scenarios", "scenarios/redis-suite"].map(|dir| root.join(dir));
+    let files = directories.iter().flat_map(|dir| dir.read_dir().unwrap());
     let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
     paths.push(root.join("crates/scenario/tests/data/rich.toml"));
@@ -29,19 +29,19 @@ fn roster_of(plan: &Plan) -> Roster {
         if let Step::Disturb(faults) = &planned.step
             && let [Fault::Move(_, to)] = faults.as_slice()
         {
-            roster.add_later(*to);
+            roster.add_future_address(*to);
         }
     }
     roster
 }
 
 /// Returns the parts of a step that do not depend on its source location.
-fn said(planned: &PlannedStep) -> (Vec<String>, Option<Time>, Option<Span>, Option<Span>, Step) {
-    (planned.lines(), planned.at, planned.after, planned.lasts, untyped(&planned.step))
+fn without_span(planned: &PlannedStep) -> (Vec<String>, Option<Time>, Option<Span>, Option<Span>, Step) {
+    (planned.lines(), planned.at, planned.after, planned.lasts, without_input(&planned.step))
 }
 
 #[test]
-fn every_step_of_a_shipped_scenario_has_its_words() {
+fn shipped_steps_can_be_written() {
     let mut count = 0;
     for (name, bytes) in shipped() {
         let plan = plan(&name, &bytes);
@@ -60,7 +60,7 @@ fn every_step_of_a_shipped_scenario_has_its_words() {
 }
 
 #[test]
-fn a_plan_gives_the_lines_that_it_was_read_from() {
+fn plan_lines_reload_as_the_same_steps() {
     let mut count = 0;
     for (name, bytes) in shipped() {
         let before = plan(&name, &bytes);
@@ -70,7 +70,7 @@ fn a_plan_gives_the_lines_that_it_was_read_from() {
         let mut file = parse(&name, &bytes, &[]).unwrap();
         file.script.value = before.steps.iter().flat_map(PlannedStep::lines).collect();
         let after = plan(&name, file.to_toml().unwrap().as_bytes());
-        let [before, after] = [before, after].map(|plan| plan.steps.iter().map(said).collect());
+        let [before, after] = [before, after].map(|plan| plan.steps.iter().map(without_span).collect());
         let both: [Vec<_>; 2] = [before, after];
         assert_eq!(both[0], both[1], "{name}");
         count += 1;

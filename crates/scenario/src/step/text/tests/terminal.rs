@@ -11,7 +11,7 @@ use crate::roster::Roster;
 use crate::shell::Filter;
 use crate::step::text::tests::any::{node, one_of, text};
 use crate::step::text::word_for;
-use crate::step::{Command, Document, Manner, RedisCli, TypedLine};
+use crate::step::{Command, ShownFile, CliRunMode, RedisCli, TypedLine};
 
 pub(super) fn filter() -> impl Strategy<Value = Filter> {
     let pattern = text().prop_filter("single line", |text| !text.contains(['\n', '\t', '-']));
@@ -26,14 +26,14 @@ pub(super) fn filter() -> impl Strategy<Value = Filter> {
 
 pub(super) fn redis_cli() -> impl Strategy<Value = RedisCli> {
     let manner =
-        prop_oneof![Just(Manner::Whole), Just(Manner::Background), Just(Manner::Beside(NodeNo(0)))];
+        prop_oneof![Just(CliRunMode::Whole), Just(CliRunMode::Background), Just(CliRunMode::Beside(NodeNo(0)))];
     let whole = (vec(text(), 0..4), manner).prop_map(|(behind, manner)| {
         let words = ["-p", "7000", "get"].map(str::to_owned).into_iter().chain(behind);
         RedisCli::new(words.collect(), manner)
     });
     let aborted = (1_u32..).prop_map(|requests| {
         let words = ["--cluster", "fix", "127.0.0.1:7000"].map(str::to_owned);
-        RedisCli::new(words.into(), Manner::Aborted(NonZeroU32::new(requests).unwrap()))
+        RedisCli::new(words.into(), CliRunMode::Aborted(NonZeroU32::new(requests).unwrap()))
     });
     let typed = vec("[ -~&&[^\"'\\\\]]{0,9}", 0..3);
     (prop_oneof![whole, aborted], typed).prop_map(|(cli, typed)| {
@@ -47,7 +47,7 @@ pub(super) fn program(roster: &Roster) -> impl Strategy<Value = Command> + use<>
     let document =
         (node(), one_of(&FILES), vec(filter(), 0..3)).prop_map(move |(node, file, filters)| {
             let path = format!("{}/{}", names[node.index()], word_for(&FILES, &file));
-            Command::Show(Document { node, file, path, filters })
+            Command::Show(ShownFile { node, file, path, filters })
         });
     prop_oneof![
         redis_cli().prop_map(Command::RedisCli),

@@ -1,0 +1,58 @@
+//! Checks that a node is in cluster mode and empty before it joins a cluster (cli §5.1).
+
+use super::load::text_of;
+use super::{Host, Manager, MemberIx, Stop};
+use crate::admin::numbers::strtol;
+use sim_store::resp::{Reply, args};
+
+const NOT_EMPTY: &str = "is not empty. Either the node already knows other nodes (check with \
+    CLUSTER NODES) or contains some key in database 0.";
+
+impl<H: Host> Manager<'_, H> {
+    /// Checks that a connected node can join a cluster, and prints an error if it cannot.
+    pub(super) async fn check_can_join(&mut self, node: MemberIx) -> Result<(), Stop> {
+        self.require_cluster_mode(node).await?;
+        let reply = self.send_checked(node, args(["CLUSTER", "NODES"])).await?;
+        self.read_own_line(node, text_of(&reply));
+        self.require_empty(node).await
+    }
+
+    pub(super) async fn require_cluster_mode(&mut self, node: MemberIx) -> Result<(), Stop> {
+        let reason = match self.send(node, args(["INFO"])).await {
+            Some(Reply::Error(text)) => text,
+            Some(info) if info_field(text_of(&info), "cluster_enabled") != 0 => {
+                return Ok(());
+            }
+            _ => "is not configured as a cluster node.".to_owned(),
+        };
+        self.reject_node(node, &reason)
+    }
+
+    async fn require_empty(&mut self, node: MemberIx) -> Result<(), Stop> {
+        let reason = match self.send(node, args(["INFO"])).await {
+            Some(Reply::Error(text)) => text,
+            Some(info) if !text_of(&info).contains("db0:") => {
+                match self.send(node, args(["CLUSTER", "INFO"])).await {
+                    Some(Reply::Error(text)) => text,
+                    Some(info) if info_field(text_of(&info), "cluster_known_nodes") == 1 => {
+                        return Ok(());
+                    }
+                    _ => NOT_EMPTY.to_owned(),
+                }
+            }
+            _ => NOT_EMPTY.to_owned(),
+        };
+        self.reject_node(node, &reason)
+    }
+
+    fn reject_node(&mut self, node: MemberIx, reason: &str) -> Result<(), Stop> {
+        let address = self[node].address.clone();
+        Err(self.fail(format_args!("[ERR] Node {address} {reason}\n")))
+    }
+}
+
+/// Parses an integer field from `INFO` or `CLUSTER INFO`. A missing field counts as zero.
+pub(super) fn info_field(info: &str, name: &str) -> i64 {
+    let value = info.split_once(&format!("{name}:")).map(|(_, after)| after);
+    value.map_or(0, |value| strtol(value).0)
+}

@@ -1,0 +1,227 @@
+//! The mailbox between a tool's future and the code that drives it.
+//!
+//! A tool never accesses the world directly. It posts a request and suspends; the driver executes
+//! the request, posts the response and resumes it. This lets many tools run concurrently and lets
+//! any of them be killed between two requests.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::Poll;
+
+use super::directories;
+use super::stdin::{InputPiece, Stdin};
+use super::{Printed, TextSource};
+use crate::admin::host::{Address, Channel, Connection, ConnectionLoss, Echo, Host, Lost};
+use sim_store::resp::{Args, Reply};
+use sim_store::resp3;
+use sim_store::rng::{Purpose, Seed, Stream};
+use sim_store::rules::version::Release;
+use sim_store::time::{Span, Time, Wall};
+
+/// A blocking operation requested by a tool.
+#[derive(Debug)]
+pub(super) enum Request {
+    Connect(Address),
+    Call(Connection, Args),
+    Sleep(Span),
+    Read { limit: usize, echo: Echo },
+}
+
+/// The result of a `Request`.
+#[derive(Debug)]
+pub(super) enum ToolResponse {
+    Connected(Result<Connection, String>),
+    Replied(Result<Reply, Lost>),
+    /// A reply on a RESP3 connection.
+    RepliedTyped(resp3::Reply),
+    Woken,
+    Read(InputPiece),
+}
+
+/// The state shared between a tool and its driver.
+#[derive(Debug)]
+pub(super) struct ToolMailbox {
+    release: Release,
+    now: Time,
+    wall: Wall,
+    request: Option<Request>,
+    answer: Option<ToolResponse>,
+    pub(super) printed: Vec<Printed>,
+    pub(super) stdin: Stdin,
+    pub(super) files: BTreeMap<String, Vec<u8>>,
+    /// The reason for each lost connection. Connections that the peer closed normally have no
+    /// entry.
+    pub(super) losses: BTreeMap<Connection, ConnectionLoss>,
+    /// Connections that the tool has closed.
+    closed: Vec<Connection>,
+    seed: Seed,
+    rng: Stream,
+}
+
+impl ToolMailbox {
+    pub(super) fn new(seed: Seed, release: Release, stdin: Stdin) -> ToolMailbox {
+        ToolMailbox {
+            release,
+            now: Time::ZERO,
+            wall: Wall::default(),
+            request: None,
+            answer: None,
+            printed: Vec::new(),
+            stdin,
+            files: BTreeMap::new(),
+            losses: BTreeMap::new(),
+            closed: Vec::new(),
+            seed,
+            rng: seed.stream(Purpose::Admin, 0, 0),
+        }
+    }
+
+    /// Sets the time and the response that the tool will see when it resumes.
+    pub(super) fn prepare_resume(&mut self, now: Time, wall: Wall, answer: Option<ToolResponse>) {
+        (self.now, self.wall, self.answer) = (now, wall, answer);
+    }
+
+    /// Takes the connections that the tool has closed and its pending request.
+    pub(super) fn collect(&mut self) -> (Vec<Connection>, Option<Request>) {
+        (std::mem::take(&mut self.closed), self.request.take())
+    }
+
+    fn print(&mut self, source: TextSource, text: &[u8]) {
+        let at = self.now;
+        match self.printed.last_mut() {
+            Some(last) if last.source == source && last.at == at => last.text.extend(text),
+            _ => self.printed.push(Printed { at, source, text: text.to_vec() }),
+        }
+    }
+
+    /// Returns true if `line` has been printed and `next` has not been printed since.
+    pub(super) fn printed_without(&self, line: &str, next: &str) -> bool {
+        let pieces =
+            self.printed.iter().rev().map(|printed| String::from_utf8_lossy(&printed.text));
+        for text in pieces {
+            if let Some(at) = text.rfind(line) {
+                return !text[at..].contains(next);
+            }
+            if text.contains(next) {
+                return false;
+            }
+        }
+        false
+    }
+
+    /// Returns the output after the last newline, which is the prompt if the tool is waiting for
+    /// input.
+    pub(super) fn unfinished_line(&self) -> String {
+        let mut line = Vec::new();
+        for printed in self.printed.iter().rev() {
+            let end = printed.text.rsplit(|&byte| byte == b'\n').next().unwrap_or_default();
+            line.splice(0..0, end.iter().copied());
+            if end.len() < printed.text.len() {
+                break;
+            }
+        }
+        String::from_utf8_lossy(&line).into_owned()
+    }
+}
+
+/// A `Host` that forwards requests through the mailbox.
+#[derive(Debug)]
+pub(super) struct MailboxHost(pub(super) Rc<RefCell<ToolMailbox>>);
+
+impl MailboxHost {
+    async fn submit(&mut self, request: Request) -> ToolResponse {
+        self.0.borrow_mut().request = Some(request);
+        poll_fn(|_| match self.0.borrow_mut().answer.take() {
+            Some(answer) => Poll::Ready(answer),
+            None => Poll::Pending,
+        })
+        .await
+    }
+}
+
+impl Host for MailboxHost {
+    fn release(&self) -> Release {
+        self.0.borrow().release
+    }
+
+    async fn connect(&mut self, to: &Address) -> Result<Connection, String> {
+        match self.submit(Request::Connect(to.clone())).await {
+            ToolResponse::Connected(outcome) => outcome,
+            other => unreachable!("expected a connection, got {other:?}"),
+        }
+    }
+
+    async fn call(&mut self, connection: Connection, command: Args) -> Result<Reply, Lost> {
+        match self.submit(Request::Call(connection, command)).await {
+            ToolResponse::Replied(outcome) => outcome,
+            ToolResponse::RepliedTyped(reply) => Ok(reply.into_resp2()),
+            other => unreachable!("expected a reply, got {other:?}"),
+        }
+    }
+
+    async fn call_typed(
+        &mut self,
+        connection: Connection,
+        command: Args,
+    ) -> Result<resp3::Reply, Lost> {
+        match self.submit(Request::Call(connection, command)).await {
+            ToolResponse::Replied(outcome) => outcome.map(Into::into),
+            ToolResponse::RepliedTyped(reply) => Ok(reply),
+            other => unreachable!("expected a reply, got {other:?}"),
+        }
+    }
+
+    fn loss(&self, connection: Connection) -> ConnectionLoss {
+        self.0.borrow().losses.get(&connection).copied().unwrap_or_default()
+    }
+
+    fn close(&mut self, connection: Connection) {
+        self.0.borrow_mut().closed.push(connection);
+    }
+
+    async fn sleep(&mut self, span: Span) {
+        self.submit(Request::Sleep(span)).await;
+    }
+
+    fn now(&self) -> Wall {
+        self.0.borrow().wall
+    }
+
+    fn print(&mut self, channel: Channel, text: &[u8]) {
+        let source = match channel {
+            Channel::Stdout => TextSource::Stdout,
+            Channel::Stderr => TextSource::Stderr,
+        };
+        self.0.borrow_mut().print(source, text);
+    }
+
+    async fn read(&mut self, limit: usize, echo: Echo) -> Vec<u8> {
+        match self.submit(Request::Read { limit, echo }).await {
+            ToolResponse::Read(piece) => {
+                if !piece.echoed.is_empty() {
+                    self.0.borrow_mut().print(TextSource::Typed, &piece.echoed);
+                }
+                piece.bytes
+            }
+            other => unreachable!("expected input, got {other:?}"),
+        }
+    }
+
+    fn seed_draws(&mut self) {
+        let mut mailbox = self.0.borrow_mut();
+        let second = mailbox.wall.secs() as u64;
+        mailbox.rng = mailbox.seed.stream(Purpose::Admin, second, 0);
+    }
+
+    fn draw(&mut self, bound: u32) -> u32 {
+        self.0.borrow_mut().rng.below(bound)
+    }
+
+    fn write_file(&mut self, path: &str, contents: &[u8]) -> Result<(), String> {
+        directories::create(path)?;
+        self.0.borrow_mut().files.insert(path.to_owned(), contents.to_vec());
+        Ok(())
+    }
+}

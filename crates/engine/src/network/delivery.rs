@@ -1,0 +1,212 @@
+//! The single place that decides whether a message is delivered, buffered or dropped.
+
+use crate::network::NetworkConfig;
+use crate::network::graph::Path;
+use crate::network::kernel::{RETRANSMIT_LONGEST, RetransmitSchedule};
+use sim_store::rng::{SmallStream, SmoothNoise};
+use sim_store::time::{Span, Time};
+
+/// The delivery decision for a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SendDecision {
+    /// The message arrives after the given delay.
+    Deliver(Span),
+    /// The message is buffered in the sender's kernel until the path reopens.
+    Hold,
+    /// The message is dropped because the receiving socket is closed.
+    Drop,
+    /// The receiver has no such connection, and the sender gets a reset after the given delay.
+    Reject(Span),
+}
+
+/// The state of the receiving end of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Receiver {
+    /// The socket is open.
+    There,
+    /// The socket is closed, and the close is already on its way to the sender.
+    Gone,
+    /// The machine lost power and has no record of the connection.
+    Forgetful,
+}
+
+/// The inputs to a delivery decision.
+#[derive(Debug, Clone, Copy)]
+pub struct SendContext {
+    pub now: Time,
+    pub path: Path,
+    pub latency: SmoothNoise,
+    /// If the return path is cut, the send time of the first unacknowledged message.
+    pub unanswered_since: Option<Time>,
+    pub receiver: Receiver,
+    /// Whether earlier messages in this direction are still buffered, so this one must queue behind
+    /// them.
+    pub behind_others: bool,
+    /// The sender's retransmission schedule.
+    pub resending: RetransmitSchedule,
+}
+
+impl SendContext {
+    /// Decides whether and when the message is delivered.
+    ///
+    /// TCP retransmits lost segments, so packet loss appears as extra delay for this message and
+    /// those after it.
+    ///
+    /// If only the return path is cut, data arrives but is not acknowledged, and the sender stops
+    /// at its first retransmission timeout. On Linux 6.18, data sent in the first 200 ms arrives
+    /// immediately and the rest arrives after the path heals.
+    #[inline]
+    pub fn decide(self, network: &NetworkConfig) -> SendDecision {
+        if self.receiver == Receiver::Gone {
+            return SendDecision::Drop;
+        }
+        let has_stopped = |since| self.now >= self.resending.stalls_at(since);
+        if self.path.is_closed()
+            || self.behind_others
+            || self.unanswered_since.is_some_and(has_stopped)
+        {
+            return SendDecision::Hold;
+        }
+        let mut delay = message_delay(self.path, network, self.latency, self.now);
+        if self.path.loss_per_mille != 0 {
+            delay = delay + self.loss_delay();
+        }
+        match self.receiver {
+            Receiver::Forgetful => SendDecision::Reject(delay + delay),
+            _ => SendDecision::Deliver(delay),
+        }
+    }
+
+    /// Returns the extra delay caused by retransmitting lost segments.
+    fn loss_delay(self) -> Span {
+        let mut rng = self.latency.stream_at(self.now);
+        let mut lost_for = Span::ZERO;
+        let mut times = self.resending.times(self.now);
+        while lost_for < RETRANSMIT_LONGEST && is_lost(self.path, &mut rng) {
+            lost_for = times.next().map_or(lost_for, |again| again.since(self.now));
+        }
+        lost_for
+    }
+}
+
+/// Returns the one-way delay of a message, excluding retransmissions.
+#[inline]
+pub(crate) fn message_delay(path: Path, network: &NetworkConfig, latency: SmoothNoise, now: Time) -> Span {
+    let (low, high) =
+        (network.latency_low + path.delay.low, network.latency_high + path.delay.high);
+    latency.at(now, low, high)
+}
+
+/// Returns the one-way delay of a handshake segment, excluding retransmissions.
+#[inline(always)]
+pub(crate) fn handshake_delay(path: Path, network: &NetworkConfig, latency: SmoothNoise, now: Time) -> Span {
+    match network.handshake {
+        None => message_delay(path, network, latency, now),
+        Some((low, high)) => latency.at(now, low + path.delay.low, high + path.delay.high),
+    }
+}
+
+/// Randomly decides whether a segment is lost on this path.
+pub(crate) fn is_lost(path: Path, rng: &mut SmallStream) -> bool {
+    path.loss_per_mille != 0 && rng.below(1_000) < u32::from(path.loss_per_mille)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network::graph::Delay;
+    use crate::network::kernel::{Segments, TimerWheel};
+    use sim_store::rng::{Purpose, Seed};
+
+    fn rule(path: Path) -> SendContext {
+        SendContext {
+            now: Time(1_000_000),
+            path,
+            latency: Seed(1).wander(Purpose::Latency, 0),
+            unanswered_since: None,
+            receiver: Receiver::There,
+            behind_others: false,
+            resending: RetransmitSchedule {
+                wheel: TimerWheel::default(),
+                back_off: true,
+                segments: Segments::One,
+            },
+        }
+    }
+
+    fn decide(path: Path) -> SendDecision {
+        rule(path).decide(&NetworkConfig::default())
+    }
+
+    #[test]
+    fn intact_path_has_base_latency() {
+        let SendDecision::Deliver(delay) = decide(Path::INTACT) else { panic!("not delivered") };
+        let network = NetworkConfig::default();
+        assert!((network.latency_low..=network.latency_high).contains(&delay));
+    }
+
+    #[test]
+    fn slow_path_adds_its_delay() {
+        let network = NetworkConfig::default();
+        let delay = Delay { low: Span::millis(50), high: Span::millis(80) };
+        let SendDecision::Deliver(took) = decide(Path { delay, ..Path::INTACT }) else {
+            panic!("not delivered")
+        };
+        assert!(
+            (network.latency_low + delay.low..=network.latency_high + delay.high).contains(&took)
+        );
+    }
+
+    #[test]
+    fn cut_path_buffers_and_closed_receiver_drops() {
+        assert_eq!(decide(Path { cut: true, ..Path::INTACT }), SendDecision::Hold);
+        let gone = SendContext { receiver: Receiver::Gone, behind_others: true, ..rule(Path::INTACT) };
+        assert_eq!(gone.decide(&NetworkConfig::default()), SendDecision::Drop);
+    }
+
+    #[test]
+    fn sender_stops_at_first_timeout_without_acks() {
+        for (segments, stops) in [(Segments::One, 412), (Segments::Several, 212)] {
+            let after = |ms| {
+                let mut rule = rule(Path::INTACT);
+                rule.resending.segments = segments;
+                rule.unanswered_since = Some(rule.now);
+                rule.now += Span::millis(ms);
+                rule.decide(&NetworkConfig::default())
+            };
+            assert!(matches!(after(0), SendDecision::Deliver(_)));
+            assert!(matches!(after(stops - 8), SendDecision::Deliver(_)));
+            assert_eq!(after(stops + 8), SendDecision::Hold);
+        }
+    }
+
+    #[test]
+    fn packet_loss_appears_as_delay() {
+        let losing = |loss_per_mille| decide(Path { loss_per_mille, ..Path::INTACT });
+        let SendDecision::Deliver(delay) = losing(999) else { panic!("not delivered") };
+        assert!(delay > Span::secs(60), "{delay}");
+        assert!(delay < Span::secs(230), "expected at most ten doubling timeouts, got {delay}");
+        assert_eq!(losing(1_000), SendDecision::Hold, "total loss should behave like a cut");
+        let rarely = rule(Path { loss_per_mille: 100, ..Path::INTACT });
+        let late = (0..10_000)
+            .filter(|&at| {
+                let rule = SendContext { now: Time(at * 1_000), ..rarely };
+                match rule.decide(&NetworkConfig::default()) {
+                    SendDecision::Deliver(delay) => delay >= Span::millis(200),
+                    _ => false,
+                }
+            })
+            .count();
+        assert!(late.abs_diff(1_000) < 100, "{late}");
+    }
+
+    #[test]
+    fn loss_delay_is_bounded_without_backoff() {
+        let mut rule = rule(Path { loss_per_mille: 999, ..Path::INTACT });
+        rule.resending.back_off = false;
+        let SendDecision::Deliver(delay) = rule.decide(&NetworkConfig::default()) else {
+            panic!("not delivered")
+        };
+        assert!(delay < RETRANSMIT_LONGEST + Span::secs(1), "{delay}");
+    }
+}

@@ -1,0 +1,168 @@
+//! Detection of quiescence, where earlier faults have no further effects pending.
+
+use std::collections::BTreeSet;
+
+use crate::network::NodeNo;
+use crate::stage::Stage;
+use crate::world::{BudgetSpent, ProcessStatus, World};
+use sim_node::bus::Bus;
+use sim_node::config::Config;
+use sim_node::wire::flags::Flags;
+use sim_store::id::NodeIx;
+use sim_store::time::{Millis, Span, Time};
+
+/// The polling interval for quiescence checks.
+const POLL_INTERVAL: Span = Span::millis(250);
+
+impl Stage {
+    /// Returns true if the cluster is quiescent.
+    ///
+    /// This requires that no faults or actors are active, that the running nodes are healthy and
+    /// agree on the slot map, and that every stopped node is marked FAIL and owns no slots. A
+    /// cluster that stays quiescent for the [settling time](Stage::settling_time) remains so.
+    #[must_use]
+    pub fn is_quiescent(&self) -> bool {
+        self.is_idle() && self.world.is_quiescent()
+    }
+
+    /// Returns true if nothing is pending that could take longer than [`Stage::max_idle_interval`].
+    ///
+    /// This requires that no faults or actors are active and that no blacklisted node can rejoin.
+    /// If such a cluster then shows no change for that long, it will never change, whether or not
+    /// it is healthy. A redis-cli that is waiting for a join only polls, so it does not count as
+    /// active.
+    pub fn may_be_stable(&self) -> bool {
+        self.only_tools_act()
+            && self.tools.all_waiting_for_join()
+            && self.world.is_steady()
+            && !self.world.has_blacklisted_members()
+    }
+
+    /// Returns the longest gap between two spontaneous cluster actions, which is either an election
+    /// retry (§8.2.4) or a replica migration (§8.7).
+    pub fn max_idle_interval(&self) -> Span {
+        self.longest(|config| {
+            let timing = config.timing();
+            let election =
+                timing.election_retry() + timing.election_delay() + timing.election_jitter();
+            election.max(timing.replica_migration_delay() + Millis(1_000))
+        })
+    }
+
+    /// Returns true if there are no active clients, running tools or pending faults.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.only_tools_act() && !self.tools.any_running()
+    }
+
+    /// Returns true if no actors other than redis-cli are active and no faults are pending.
+    fn only_tools_act(&self) -> bool {
+        self.crew.is_idle()
+            && self.external.is_empty()
+            && self.has_no_exit_actions()
+            && self.next_fault().is_none()
+    }
+
+    /// Like [`Stage::is_quiescent`], but ignores running workloads.
+    #[must_use]
+    pub fn is_quiescent_ignoring_workloads(&self) -> bool {
+        self.only_workloads_act() && self.next_fault().is_none() && self.world.is_quiescent()
+    }
+
+    /// Runs until the cluster has been quiescent for the settling time, or until `limit`. Returns
+    /// whether it is quiescent.
+    ///
+    /// # Errors
+    /// Returns an error if the event budget is exhausted.
+    pub fn run_until_quiescent(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
+        let mut since = None;
+        loop {
+            let now = self.now();
+            since = if self.is_quiescent() { since.or(Some(now)) } else { None };
+            if now >= limit || since.is_some_and(|since| now.since(since) >= self.settling_time()) {
+                return Ok(since.is_some());
+            }
+            // Check again after one polling interval, or at `limit` if that comes first.
+            self.run_until(limit.min(now + POLL_INTERVAL))?;
+        }
+    }
+
+    /// Returns twice the node timeout, after which every failure report has expired (§6.4).
+    #[must_use]
+    pub fn settling_time(&self) -> Span {
+        self.longest(|config| config.timing().report_validity())
+    }
+
+    /// Returns the largest `cluster-node-timeout` among the running nodes.
+    #[must_use]
+    pub fn node_timeout(&self) -> Span {
+        self.longest(|config| config.node_timeout)
+    }
+
+    /// Returns the maximum of a configured duration across the running nodes.
+    fn longest(&self, time: impl Fn(&Config) -> Millis) -> Span {
+        let nodes =
+            (0..self.world.node_count() as u32).filter_map(|no| self.world.node(NodeNo(no)));
+        nodes.map(|node| time(&node.config)).max().unwrap_or(Millis(0)).span()
+    }
+}
+
+impl World {
+    /// Returns true if no fault is active and every process is either running or down.
+    fn is_steady(&self) -> bool {
+        let mut nodes = (0..self.node_count() as u32).map(NodeNo);
+        let is_steady =
+            |node| matches!(self.status(node), ProcessStatus::Running | ProcessStatus::Down);
+        self.has_no_active_faults() && nodes.all(is_steady)
+    }
+
+    /// Returns true if a blacklisted node is still known to another node, so gossip can bring it
+    /// back when the ban expires (§2.9). Its own pings are ignored, so it cannot rejoin otherwise.
+    pub(super) fn has_blacklisted_members(&self) -> bool {
+        let nodes = || (0..self.node_count() as u32).filter_map(|no| self.node(NodeNo(no)));
+        let members = || nodes().filter_map(|node| node.cluster());
+        let is_known = |&name: &NodeIx| {
+            members().any(|bus| bus.table.find(name).is_some_and(|peer| peer != bus.myself))
+        };
+        members().flat_map(|bus| bus.blacklist.keys()).any(is_known)
+    }
+
+    fn is_quiescent(&self) -> bool {
+        if !self.is_steady() {
+            return false;
+        }
+        let nodes = (0..self.node_count() as u32).map(NodeNo);
+        let running: Vec<_> = nodes.filter_map(|node| self.node(node)).collect();
+        let members: Vec<&Bus> = running.iter().filter_map(|node| node.cluster()).collect();
+        let Some(first) = members.first() else { return false };
+        let alive: BTreeSet<NodeIx> =
+            members.iter().map(|bus| bus.table.node(bus.myself)).collect();
+        if running.iter().any(|node| node.replication.lacks_master())
+            || !members.iter().all(|bus| has_accurate_view(bus, &alive))
+        {
+            return false;
+        }
+        let owners = |bus: &Bus| {
+            let name = |(first, last, owner)| (first, last, bus.table.node(owner));
+            bus.slots.runs().map(name).collect::<Vec<_>>()
+        };
+        let agreed = owners(first);
+        members.iter().all(|bus| owners(bus) == agreed)
+    }
+}
+
+/// Returns true if a node's state is OK and its view of every peer matches reality.
+fn has_accurate_view(bus: &Bus, alive: &BTreeSet<NodeIx>) -> bool {
+    let knows = |&peer: &_| {
+        let flags = bus.table.flags(peer);
+        match alive.contains(&bus.table.node(peer)) {
+            true => !flags.is_failing() && (peer == bus.myself || bus.table.link(peer).is_some()),
+            false => flags.any(Flags::FAIL) && bus.table.peer(peer).slot_count == 0,
+        }
+    };
+    let known = bus.table.order();
+    bus.state_ok
+        && !bus.manual_failover.in_progress()
+        && known.len() >= alive.len()
+        && known.iter().all(knows)
+}

@@ -1,0 +1,61 @@
+//! An observer that collects the events that can lose data.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use crate::network::NodeNo;
+use crate::world::{Observer, Record, Wants, RecordPayload};
+use sim_node::effect::Notice;
+use sim_store::id::{Ids, NodeIx};
+use sim_store::slot::Slot;
+use sim_store::time::Time;
+
+/// An event that replaces some or all of a node's data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DataChange {
+    /// A replica was promoted.
+    Promoted,
+    /// A replica completed a full resync.
+    Loaded,
+    /// A node received slots through an atomic migration.
+    Imported(SlotImport),
+    /// A node flushed all of its keys.
+    Flushed,
+    /// A process finished loading and started serving commands.
+    Serving,
+}
+
+/// A slot range received through an atomic migration.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SlotImport {
+    pub(crate) from: NodeIx,
+    pub(crate) first: Slot,
+    pub(crate) last: Slot,
+}
+
+/// The data changes that have not been processed yet.
+#[derive(Debug, Default)]
+pub(crate) struct DataChangeLog(pub(crate) Vec<(Time, NodeNo, DataChange)>);
+
+pub(crate) type SharedChangeLog = Rc<RefCell<DataChangeLog>>;
+
+impl Observer for DataChangeLog {
+    fn wants(&self) -> Wants {
+        Wants { notices: true, ..Wants::default() }
+    }
+
+    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+        let RecordPayload::Notice { node, notice } = record.what else { return };
+        let change = match notice {
+            Notice::Promoted { .. } => DataChange::Promoted,
+            Notice::Loaded => DataChange::Loaded,
+            Notice::Imported { from, first, last } => {
+                DataChange::Imported(SlotImport { from, first, last })
+            }
+            Notice::Flushed => DataChange::Flushed,
+            Notice::Serving => DataChange::Serving,
+            _ => return,
+        };
+        self.0.push((record.at, node, change));
+    }
+}

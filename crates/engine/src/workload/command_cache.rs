@@ -1,0 +1,69 @@
+//! A cache of the commands that clients send, so that each is only built once.
+
+use std::sync::Arc;
+
+use crate::workload::history::{KeyNo, WriteHistory};
+use crate::workload::settings::{Settings, Write};
+use sim_store::resp::{Args, args};
+
+#[derive(Debug)]
+pub(crate) struct CommandCache {
+    write: Write,
+    /// The `INCR` command for each key, built on first use. `RPUSH` commands differ every time and
+    /// are not cached.
+    writes: Vec<Option<Arc<Args>>>,
+    reads: Vec<Option<Arc<Args>>>,
+    pub(crate) slots: Arc<Args>,
+    pub(crate) asking: Arc<Args>,
+    pub(crate) ping: Arc<Args>,
+    /// The `WAIT` command, if the workload uses one.
+    pub(crate) wait: Option<Arc<Args>>,
+}
+
+impl CommandCache {
+    pub(crate) fn new(settings: &Settings) -> CommandCache {
+        let wait = settings.quorum.map(|quorum| {
+            let (replicas, limit) = (quorum.replicas.to_string(), quorum.limit.as_millis());
+            args(["WAIT", &replicas, &limit.to_string()]).into()
+        });
+        CommandCache {
+            write: settings.command,
+            writes: Vec::new(),
+            reads: Vec::new(),
+            slots: args(["CLUSTER", "SLOTS"]).into(),
+            asking: args(["ASKING"]).into(),
+            ping: args(["PING"]).into(),
+            wait,
+        }
+    }
+
+    /// Returns the command that reads a key.
+    pub(crate) fn read(&mut self, key: KeyNo, history: &WriteHistory) -> Arc<Args> {
+        let verb = match self.write {
+            Write::Count => "GET",
+            Write::Push => "LLEN",
+        };
+        CommandCache::get_or_build(&mut self.reads, verb, key, history)
+    }
+
+    /// Returns the command for the write with the given sequence number.
+    pub(crate) fn write(&mut self, key: KeyNo, number: u64, history: &WriteHistory) -> Arc<Args> {
+        match self.write {
+            Write::Count => CommandCache::get_or_build(&mut self.writes, "INCR", key, history),
+            Write::Push => args([b"RPUSH", history.name(key), number.to_string().as_bytes()]).into(),
+        }
+    }
+
+    fn get_or_build(
+        cache: &mut Vec<Option<Arc<Args>>>,
+        verb: &str,
+        key: KeyNo,
+        history: &WriteHistory,
+    ) -> Arc<Args> {
+        let at = key.0 as usize;
+        if at >= cache.len() {
+            cache.resize(at + 1, None);
+        }
+        Arc::clone(cache[at].get_or_insert_with(|| args([verb.as_bytes(), history.name(key)]).into()))
+    }
+}

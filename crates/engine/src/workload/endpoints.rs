@@ -1,0 +1,108 @@
+//! The server addresses known to a workload's clients.
+//!
+//! Clients track addresses rather than nodes, so a connection reaches whichever node currently
+//! listens there. They can also resolve any cluster member to its current address, like a client
+//! configured with host names.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use crate::network::NodeNo;
+use crate::workload::transport::Transport;
+use crate::world::World;
+use sim_node::Node;
+use sim_store::resp::Reply;
+
+/// An index into [`EndpointTable`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct EndpointNo(pub(crate) u32);
+
+impl EndpointNo {
+    pub(crate) fn index(self) -> usize {
+        self.0 as usize
+    }
+}
+
+#[derive(Debug)]
+struct KnownEndpoint {
+    address: SocketAddr,
+    /// The node last seen at this address.
+    node: Option<NodeNo>,
+}
+
+/// The interned server addresses of a workload.
+#[derive(Debug)]
+pub(crate) struct EndpointTable {
+    known: Vec<KnownEndpoint>,
+    numbers: BTreeMap<SocketAddr, EndpointNo>,
+    /// The cluster members, excluding standalone servers.
+    members: Vec<NodeNo>,
+}
+
+impl EndpointTable {
+    /// Creates the table from the initial address of every node.
+    pub(crate) fn new(addresses: &[SocketAddr], members: &[NodeNo]) -> EndpointTable {
+        let mut endpoints =
+            EndpointTable { known: Vec::new(), numbers: BTreeMap::new(), members: members.to_vec() };
+        for &member in members {
+            let endpoint = endpoints.intern(addresses[member.index()]);
+            endpoints.known[endpoint.index()].node = Some(member);
+        }
+        endpoints
+    }
+
+    pub(crate) fn members(&self) -> &[NodeNo] {
+        &self.members
+    }
+
+    pub(crate) fn address(&self, endpoint: EndpointNo) -> SocketAddr {
+        self.known[endpoint.index()].address
+    }
+
+    /// Interns an address and returns its index.
+    pub(crate) fn intern(&mut self, address: SocketAddr) -> EndpointNo {
+        let EndpointTable { known, numbers, .. } = self;
+        *numbers.entry(address).or_insert_with(|| {
+            known.push(KnownEndpoint { address, node: None });
+            EndpointNo(known.len() as u32 - 1)
+        })
+    }
+
+    /// Returns the endpoint at which a node can currently be reached.
+    pub(crate) fn of_node(&mut self, net: &impl Transport, node: NodeNo) -> EndpointNo {
+        self.intern(net.address(node))
+    }
+
+    /// Interns a host and port from a redirection. An empty host means the host of the replying
+    /// server.
+    pub(crate) fn resolve(&mut self, host: &str, port: u16, by: EndpointNo) -> Option<EndpointNo> {
+        let ip = if host.is_empty() { self.address(by).ip() } else { host.parse().ok()? };
+        Some(self.intern(SocketAddr::new(ip, port)))
+    }
+
+    /// Interns a host and port from a `CLUSTER SLOTS` reply.
+    pub(crate) fn resolve_reply(&mut self, host: &Reply, port: &Reply, by: EndpointNo) -> Option<EndpointNo> {
+        let Reply::Int(port) = port else { return None };
+        self.resolve(host.text()?, u16::try_from(*port).ok()?, by)
+    }
+
+    /// Returns the node running at an endpoint, or the last one that did.
+    #[inline]
+    pub(crate) fn node_at(&mut self, world: &World, endpoint: EndpointNo) -> Option<NodeNo> {
+        let KnownEndpoint { address, node } = &mut self.known[endpoint.index()];
+        let has_address = |node: &NodeNo| world.address(*node) == *address;
+        let is_running_here = |node: &NodeNo| has_address(node) && world.node(*node).is_some();
+        if !node.as_ref().is_some_and(is_running_here) {
+            let members = || self.members.iter().copied();
+            let found = members().find(is_running_here).or(*node);
+            *node = found.or_else(|| members().find(has_address));
+        }
+        *node
+    }
+}
+
+/// Returns true if a node can serve a non-empty `CLUSTER SLOTS` reply.
+pub(crate) fn knows_slots(node: &Node) -> bool {
+    let has_slots = || node.cluster().is_some_and(|bus| bus.slots.runs().next().is_some());
+    !node.is_loading() && has_slots()
+}

@@ -1,0 +1,87 @@
+//! The collection of workloads in a simulation.
+
+use std::rc::Rc;
+
+use crate::workload::Workload;
+use crate::workload::change_log::SharedChangeLog;
+use crate::world::{ClientNotification, WorkloadClient, World};
+use sim_store::time::Time;
+
+/// The workloads of a simulation.
+#[derive(Debug, Default)]
+pub struct ClientGroups {
+    workloads: Vec<Workload>,
+    changes: SharedChangeLog,
+    /// Connection events that have not been delivered to their clients yet.
+    unread: Vec<(WorkloadClient, ClientNotification)>,
+}
+
+impl ClientGroups {
+    /// Creates a group from unstarted workloads, whose numbers must match their positions.
+    /// Registers an observer for data changes unless the list is empty.
+    pub fn new(workloads: Vec<Workload>, world: &mut World) -> ClientGroups {
+        let groups = ClientGroups { workloads, ..ClientGroups::default() };
+        if !groups.workloads.is_empty() {
+            world.observe(Box::new(Rc::clone(&groups.changes)));
+        }
+        groups
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.workloads.is_empty()
+    }
+
+    /// Returns true if every workload is stopped and has no commands in flight.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.workloads.iter().all(|workload| !workload.is_running() && workload.is_idle())
+    }
+
+    pub fn workloads(&self) -> impl ExactSizeIterator<Item = &Workload> {
+        self.workloads.iter()
+    }
+
+    pub fn named(&mut self, name: &str) -> Option<&mut Workload> {
+        self.workloads.iter_mut().find(|workload| workload.settings().name == name)
+    }
+
+    /// Returns the earliest alarm of any workload.
+    #[inline]
+    #[must_use]
+    pub fn wakes_at(&self) -> Option<Time> {
+        self.workloads.iter().filter_map(Workload::alarm).min()
+    }
+
+    /// Queues a connection event for delivery on the next [`ClientGroups::advance`].
+    #[inline]
+    pub(crate) fn deliver(&mut self, client: WorkloadClient, notification: ClientNotification) {
+        self.unread.push((client, notification));
+    }
+
+    /// Processes data changes, connection events and due alarms, in that order.
+    #[inline]
+    pub fn advance(&mut self, world: &mut World) {
+        if !self.changes.borrow().0.is_empty() {
+            self.process_changes(world);
+        }
+        for (client, notification) in self.unread.drain(..) {
+            // A cloned world inherits the original's connections but not its workloads.
+            if let Some(workload) = self.workloads.get_mut(client.workload as usize) {
+                workload.deliver(world, client, notification);
+            }
+        }
+        for workload in &mut self.workloads {
+            workload.advance(world);
+        }
+    }
+
+    fn process_changes(&mut self, world: &World) {
+        let changes = std::mem::take(&mut self.changes.borrow_mut().0);
+        for (at, node, change) in changes {
+            for workload in &mut self.workloads {
+                workload.record_change(world, at, node, change);
+            }
+        }
+    }
+}

@@ -1,0 +1,381 @@
+//! The write history of a workload.
+//!
+//! For each key, the history records which writes were acknowledged and in which lineage of the
+//! dataset. Datasets diverge: a promoted replica continues from what it had replicated while its
+//! old master may keep going, and a restarted process continues from its disk. A failover can be
+//! undone, so the surviving lineage is not known in advance. The history therefore stores only
+//! facts, and the audit is recomputed from them on demand.
+//!
+//! The value of a list is its length, up to the first element that differs from the acknowledged
+//! one.
+
+mod lineage;
+mod owners;
+mod key_history;
+mod ancestry;
+mod audit;
+
+use crate::network::NodeNo;
+use crate::workload::history::lineage::{DatasetLineages, LineageNo};
+use crate::workload::history::owners::{
+    bus_of, claimed_by_newer_masters, importers, imports, find_by_id, own_slots, owner, owners,
+};
+use crate::workload::history::key_history::{AckedWrite, Element, Origin, Tip, KeyHistory};
+use crate::workload::change_log::{DataChange, SlotImport};
+use crate::workload::event::Cause;
+use crate::workload::settings::{Settings, Write};
+use crate::world::World;
+use sim_node::Node;
+use sim_node::bus::Bus;
+use sim_store::slot::owners::{OwnedRun, Owners};
+use sim_store::slot::{Slot, SlotSet};
+use sim_store::time::Time;
+
+pub(crate) use key_history::parse_counter;
+pub(crate) use audit::WriteAudit;
+
+/// An acknowledged write that was lost.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Loss {
+    pub key: String,
+    /// The counter value or list length that the write returned.
+    pub value: u32,
+    /// The time of the acknowledgement and the node that sent it. This is only kept for recent
+    /// writes.
+    pub acknowledged: Option<(Time, NodeNo)>,
+    /// The index in [`Summary::events`](crate::workload::Summary::events) of the event that lost
+    /// the write.
+    pub event: usize,
+}
+
+/// The index of a key within its workload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct KeyNo(pub(crate) u32);
+
+/// The details of an acknowledged write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct AckedValue {
+    /// The value that the write returned, clamped to 0 if another client made the key negative.
+    pub(crate) value: u32,
+    /// The write's sequence number in the workload, which is also the element that `RPUSH` appends.
+    pub(crate) number: u64,
+    pub(crate) sent: Time,
+}
+
+/// An event that may have lost writes.
+#[derive(Debug, Clone, Copy)]
+struct LossCause {
+    at: Time,
+    cause: Cause,
+}
+
+/// A full resync, in which a node replaced its data with its master's.
+#[derive(Debug, Clone, Copy)]
+struct FullResyncRecord {
+    at: Time,
+    node: NodeNo,
+    master: NodeNo,
+    epoch: u64,
+}
+
+/// The history of a workload's acknowledged writes.
+#[derive(Debug)]
+pub(crate) struct WriteHistory {
+    keys: Vec<KeyHistory>,
+    lineages: DatasetLineages,
+    /// The last known owner of each slot.
+    last_owners: Owners<NodeNo>,
+    incidents: Vec<LossCause>,
+    resyncs: Vec<FullResyncRecord>,
+    /// The number of data changes seen so far, used to invalidate each key's cached `Tip`.
+    changes: u32,
+    /// Whether the workload has ever started. Until then, only lineages are tracked.
+    has_started: bool,
+    pub(crate) failovers: u64,
+}
+
+impl WriteHistory {
+    pub(crate) fn new(settings: &Settings) -> WriteHistory {
+        let keys = (0..settings.clients).flat_map(|client| {
+            let prefix = format!("{}:{client}:", settings.prefix);
+            (0..settings.keys).map(move |key| [&prefix, itoa::Buffer::new().format(key)].concat())
+        });
+        WriteHistory {
+            keys: keys.map(|name| KeyHistory::new(name, settings.command == Write::Push)).collect(),
+            lineages: DatasetLineages::default(),
+            last_owners: Owners::new(),
+            incidents: Vec::new(),
+            resyncs: Vec::new(),
+            changes: 0,
+            has_started: false,
+            failovers: 0,
+        }
+    }
+
+    /// Records the current slot owners when the workload starts.
+    pub(crate) fn start(&mut self, world: &World) {
+        self.last_owners = owners(world);
+        self.has_started = true;
+    }
+
+    #[inline]
+    pub(crate) fn slot(&self, key: KeyNo) -> Slot {
+        self.keys[key.0 as usize].slot
+    }
+
+    pub(crate) fn name(&self, key: KeyNo) -> &[u8] {
+        &self.keys[key.0 as usize].name
+    }
+
+    /// Returns the highest value that a key is known to have reached.
+    pub(crate) fn value(&self, key: KeyNo) -> u32 {
+        self.keys[key.0 as usize].value
+    }
+
+    pub(crate) fn record_ack(
+        &mut self,
+        world: &World,
+        key: KeyNo,
+        written: AckedValue,
+        by: NodeNo,
+    ) {
+        let AckedValue { value, number, .. } = written;
+        let key_history = &self.keys[key.0 as usize];
+        let continues_branch = |tip: &Tip| {
+            (tip.by, tip.changes) == (by, self.changes)
+                && value > key_history.branches[tip.branch as usize].last
+        };
+        let tip = match key_history.tip.filter(continues_branch) {
+            Some(tip) => tip,
+            None => self.find_branch(world, key, written, by),
+        };
+        let (key_history, lineages) = (&mut self.keys[key.0 as usize], &self.lineages);
+        // A reply can arrive after the node's data has been replaced. Don't cache the tip in that
+        // case, because the next write goes to the new data.
+        let is_present = lineages.current(by) == Some(key_history.branches[tip.branch as usize].lineage);
+        key_history.tip = Some(tip).filter(|_| is_present);
+        if tip.is_owner {
+            key_history.value = value.max(key_history.value);
+        }
+        let branch = tip.branch;
+        let entry = AckedWrite { at: world.now(), value, by, branch };
+        key_history.record(entry, |lineage, from, to| lineages[lineage].has_no_fork_between(from, to));
+        if let Some(elements) = &mut key_history.elements {
+            elements.push(Element { length: value, branch, number });
+        }
+    }
+
+    /// Determines the branch that an acknowledged write belongs to.
+    fn find_branch(&mut self, world: &World, key: KeyNo, written: AckedValue, by: NodeNo) -> Tip {
+        let (now, value) = (world.now(), written.value);
+        let (lineage, is_certain) = self.lineage_of(world, key, written, by);
+        let slot = self.slot(key);
+        let mut holder = self.last_owners.owner(slot);
+        if holder != Some(by) {
+            holder = owner(world, slot).or(holder);
+            self.last_owners.assign(slot, slot, holder);
+        }
+        let is_owner = holder == Some(by) || imports(world, by, slot);
+        let key_history = &mut self.keys[key.0 as usize];
+        if is_owner {
+            let home = key_history.home.filter(|&home| self.lineages[home].root != self.lineages[lineage].root);
+            match home {
+                Some(_) => key_history.move_to(lineage, value.saturating_sub(1), now, None),
+                None => key_history.home = Some(lineage),
+            }
+        }
+        let branch = key_history.branch_in(lineage, key_history.branches.len());
+        let mut branch = branch.unwrap_or_else(|| key_history.add(lineage, None));
+        let inherited = match key_history.branches[branch].from {
+            Some(_) => 0,
+            None => self.lineages[lineage].inherited(key.0 as usize),
+        };
+        let floor = inherited.max(key_history.branches[branch].last);
+        if value == 0 || is_certain && value <= floor {
+            // The value did not increase, so another client must have modified the key.
+            self.incidents.push(LossCause { at: now, cause: Cause::Unseen(by) });
+            let incident = Some(self.incidents.len() - 1);
+            let inherited = value.saturating_sub(1);
+            branch = key_history.add(lineage, Some(Origin { branch, inherited, at: now, incident }));
+            key_history.value = 0;
+        }
+        Tip { by, changes: self.changes, branch: branch as u32, is_owner }
+    }
+
+    /// Returns the lineage in which a node executed a write, and whether that is certain. It may be
+    /// ambiguous if the data changed while the command was in flight.
+    fn lineage_of(
+        &mut self,
+        world: &World,
+        key: KeyNo,
+        written: AckedValue,
+        by: NodeNo,
+    ) -> (LineageNo, bool) {
+        let key_history = &self.keys[key.0 as usize];
+        let count = || world.node(by).map_or(0, |server| key_history.count(server));
+        let mut candidates = self.lineages.candidates(by, written.sent);
+        let found = candidates.find(|&(lineage, is_certain)| {
+            let begins_at = self.lineages[lineage].inherited(key.0 as usize);
+            is_certain || written.value > begins_at && written.value <= count()
+        });
+        drop(candidates);
+        found.unwrap_or_else(|| (self.lineages.current_or_new(by), false))
+    }
+
+    /// Records a change to a node's data. This must be called as soon as the change happens,
+    /// because it reads the node's current keys.
+    pub(crate) fn record_change(&mut self, world: &World, at: Time, node: NodeNo, record_change: DataChange) {
+        self.changes += 1;
+        let Some(server) = world.node(node) else { return };
+        let Some(bus) = bus_of(server) else { return };
+        match record_change {
+            DataChange::Promoted => self.promoted(world, at, node, server, bus),
+            DataChange::Loaded => self.loaded(world, at, node, server, bus),
+            DataChange::Imported(import) => self.imported(world, (node, server), import),
+            DataChange::Flushed => {
+                let before = self.lineages.current(node);
+                self.data_changed(world, at, (node, server, bus), before, Cause::Flush(node));
+            }
+            DataChange::Serving => {
+                let before = self.lineages.on_disk(server).or(self.lineages.current(node));
+                self.data_changed(world, at, (node, server, bus), before, Cause::Restart(node));
+            }
+        }
+    }
+
+    fn promoted(&mut self, world: &World, at: Time, successor: NodeNo, server: &Node, bus: &Bus) {
+        self.failovers += 1;
+        let slots = own_slots(bus).without(&claimed_by_newer_masters(world, bus));
+        let is_taken = |run: &&OwnedRun<NodeNo>| slots.touches(run.first, run.last);
+        let before = self.last_owners.runs().iter().filter(is_taken).map(|run| run.owner);
+        let master = before.filter(|&holder| holder != successor).min();
+        let epoch = bus.table.peer(bus.myself).config_epoch.0;
+        let lineage = self.lineages.former(server).or(self.lineages.current(successor));
+        let cause = Cause::Failover { heir: successor, master, epoch };
+        self.branch_off(world, at, (successor, server), lineage, Some(cause), &slots);
+    }
+
+    /// Handles a restart or flush that replaced a node's data. Slots that have already migrated or
+    /// failed over are not affected.
+    fn data_changed(
+        &mut self,
+        world: &World,
+        at: Time,
+        (node, server, bus): (NodeNo, &Node, &Bus),
+        before: Option<LineageNo>,
+        cause: Cause,
+    ) {
+        if let Some(lineage) = self.lineages.lookup(server) {
+            // The lineage is already known, so this is a replica resuming or applying its master's
+            // flush.
+            return self.lineages.enter(node, at, lineage, !bus.is_master());
+        }
+        let mut slots = SlotSet::default();
+        if bus.is_master() && self.has_started {
+            let owners = owners(world);
+            let held = owners.runs().iter().filter(|run| run.owner == node);
+            held.for_each(|run| slots.insert_run(run.first, run.last));
+        }
+        let cause = Some(cause).filter(|_| bus.is_master());
+        self.branch_off(world, at, (node, server), before, cause, &slots);
+    }
+
+    /// Starts a new lineage from a node's current data, and makes the node the owner of `slots`.
+    fn branch_off(
+        &mut self,
+        world: &World,
+        at: Time,
+        (node, server): (NodeNo, &Node),
+        before: Option<LineageNo>,
+        cause: Option<Cause>,
+        slots: &SlotSet,
+    ) {
+        let incident = cause.map(|cause| {
+            self.incidents.push(LossCause { at, cause });
+            self.incidents.len() - 1
+        });
+        let inherited: Box<[u32]> = match server.keys.is_empty() || !self.has_started {
+            true => Box::default(),
+            false => self.keys.iter().map(|key_history| key_history.count(server)).collect(),
+        };
+        let root = before.map(|before| self.lineages[before].root);
+        let lineage = self.lineages.begin(before, at, incident, inherited);
+        self.lineages.register(server, lineage);
+        self.lineages.enter(node, at, lineage, false);
+        for (first, last) in slots.runs() {
+            self.last_owners.assign(first, last, Some(node));
+        }
+        if !self.has_started {
+            return;
+        }
+        let importers = importers(world);
+        for (key, key_history) in self.keys.iter_mut().enumerate() {
+            let inherited = self.lineages[lineage].inherited(key);
+            let has_left = inherited == 0 && importers.contains_key(&key_history.slot);
+            if !slots.contains(key_history.slot) || has_left {
+                continue;
+            }
+            if let (Some(before), Some(home)) = (before, key_history.home)
+                && Some(self.lineages[home].root) != root
+            {
+                // The key arrived through a slot migration and has not been written since.
+                key_history.move_to(before, u32::MAX, at, None);
+            }
+            key_history.home = Some(lineage);
+            key_history.value = inherited;
+        }
+    }
+
+    /// Transfers the slots of a demoted master to the master it now replicates.
+    fn transfer_slots(&mut self, from: NodeNo, to: NodeNo, server: &Node) {
+        let held = self.last_owners.runs().iter().filter(|run| run.owner == from);
+        let held: Vec<OwnedRun<NodeNo>> = held.copied().collect();
+        if held.is_empty() {
+            return;
+        }
+        for key_history in &mut self.keys {
+            if self.last_owners.owner(key_history.slot) == Some(from) {
+                key_history.value = key_history.count(server);
+            }
+        }
+        held.iter().for_each(|run| self.last_owners.assign(run.first, run.last, Some(to)));
+    }
+
+    /// Handles an atomic slot migration. If the source had already been failed over, the imported
+    /// keys lack its successor's writes.
+    fn imported(&mut self, world: &World, (node, server): (NodeNo, &Node), import: SlotImport) {
+        let Some((source, _)) = find_by_id(world, import.from) else { return };
+        let lineage = self.lineages.current_or_new(source);
+        for key_history in &mut self.keys {
+            let is_imported = (import.first..=import.last).contains(&key_history.slot);
+            if is_imported && self.last_owners.owner(key_history.slot).is_some_and(|holder| holder != source) {
+                (key_history.home, key_history.tip, key_history.value) = (Some(lineage), None, key_history.count(server));
+            }
+        }
+        self.last_owners.assign(import.first, import.last, Some(node));
+    }
+
+    /// Handles a replica completing a full resync.
+    fn loaded(&mut self, world: &World, at: Time, node: NodeNo, server: &Node, bus: &Bus) {
+        let name = bus.my_master().map(|master| bus.table.node(master));
+        let master = name.and_then(|name| find_by_id(world, name));
+        if let Some((master, master_server)) = master {
+            let lineage = self.lineages.current_or_new(master);
+            if self.lineages.lookup(master_server).is_none() {
+                // A master changes its replication ID when its first replica syncs.
+                self.lineages.register(master_server, lineage);
+            }
+            let epoch = bus.my_master().map_or(0, |ix| bus.table.peer(ix).config_epoch.0);
+            self.resyncs.push(FullResyncRecord { at, node, master, epoch });
+            self.transfer_slots(node, master, master_server);
+        }
+        let lineage = self.lineages.lookup(server).or(master.and_then(|(no, _)| self.lineages.current(no)));
+        let lineage = lineage.unwrap_or_else(|| self.lineages.current_or_new(node));
+        self.lineages.enter(node, at, lineage, true);
+    }
+}
+
+#[cfg(test)]
+mod histories;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,224 @@
+//! The acknowledged writes to a single key, grouped by lineage.
+
+use std::collections::VecDeque;
+
+use crate::network::NodeNo;
+use crate::workload::history::lineage::LineageNo;
+use sim_node::Node;
+use sim_store::keys::keyspace::{Key, Value};
+use sim_store::slot::Slot;
+use sim_store::text::number;
+use sim_store::time::Time;
+
+/// The number of recent writes per key for which the time and node are kept. Older writes are
+/// compacted into ranges.
+pub(super) const RECENT_WRITES: usize = 256;
+
+/// The writes to a key within one lineage, or within part of it if the key diverged on its own.
+#[derive(Debug)]
+pub(super) struct Branch {
+    pub(super) lineage: LineageNo,
+    /// The branch that this one continues, or `None` if it follows the lineage's ancestry.
+    pub(super) from: Option<Box<Origin>>,
+    /// The highest value acknowledged in this branch.
+    pub(super) last: u32,
+}
+
+/// A point at which one key diverged from its dataset, because it was migrated or another client
+/// modified it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Origin {
+    pub(super) branch: usize,
+    /// The key's value at that point.
+    pub(super) inherited: u32,
+    pub(super) at: Time,
+    pub(super) incident: Option<usize>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct AckedWrite {
+    pub(super) at: Time,
+    /// The counter value or list length that the write returned.
+    pub(super) value: u32,
+    pub(super) by: NodeNo,
+    pub(super) branch: u32,
+}
+
+/// A range of acknowledged writes with consecutive values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct WriteRun {
+    pub(super) first: u32,
+    /// The last write in the range. No lineage forked between the first write and this one.
+    pub(super) last: AckedWrite,
+}
+
+/// An acknowledged list element.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Element {
+    /// The length of the list after the push.
+    pub(super) length: u32,
+    pub(super) branch: u32,
+    pub(super) number: u64,
+}
+
+/// The cached branch of the last acknowledged write, which is reused until the node or its data
+/// changes.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Tip {
+    pub(super) by: NodeNo,
+    /// The history's change counter when this entry was cached.
+    pub(super) changes: u32,
+    pub(super) branch: u32,
+    /// Whether the node was the slot's owner or was importing it.
+    pub(super) is_owner: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct KeyHistory {
+    pub(super) name: Box<[u8]>,
+    pub(super) slot: Slot,
+    /// The highest known value of the key on the slot's owner.
+    pub(super) value: u32,
+    /// The lineage in which the slot's owner last held the key.
+    pub(super) home: Option<LineageNo>,
+    pub(super) tip: Option<Tip>,
+    pub(super) branches: Vec<Branch>,
+    pub(super) older: Vec<WriteRun>,
+    pub(super) recent: VecDeque<AckedWrite>,
+    /// The acknowledged elements, or `None` if the key is a counter.
+    pub(super) elements: Option<Vec<Element>>,
+}
+
+impl KeyHistory {
+    pub(super) fn new(name: String, is_list: bool) -> KeyHistory {
+        KeyHistory {
+            slot: Slot::of_key(name.as_bytes()),
+            name: name.into_bytes().into(),
+            value: 0,
+            home: None,
+            tip: None,
+            branches: Vec::new(),
+            older: Vec::new(),
+            recent: VecDeque::new(),
+            elements: is_list.then(Vec::new),
+        }
+    }
+
+    /// Records an acknowledged write. `has_no_fork_between` reports whether a lineage had no forks between two
+    /// times.
+    pub(super) fn record(&mut self, entry: AckedWrite, has_no_fork_between: impl Fn(LineageNo, Time, Time) -> bool) {
+        // Evict before pushing so that the deque never grows.
+        if self.recent.len() == RECENT_WRITES
+            && let Some(oldest) = self.recent.pop_front()
+        {
+            let lineage = self.branches[oldest.branch as usize].lineage;
+            match self.older.last_mut() {
+                Some(run)
+                    if (run.last.branch, run.last.by) == (oldest.branch, oldest.by)
+                        && run.last.value + 1 == oldest.value
+                        && has_no_fork_between(lineage, run.last.at, oldest.at) =>
+                {
+                    run.last = oldest;
+                }
+                _ => self.older.push(WriteRun { first: oldest.value, last: oldest }),
+            }
+        }
+        self.recent.push_back(entry);
+        let last = &mut self.branches[entry.branch as usize].last;
+        *last = entry.value.max(*last);
+    }
+
+    /// Returns the last branch in a lineage, searching only the first `among` branches.
+    pub(super) fn branch_in(&self, lineage: LineageNo, among: usize) -> Option<usize> {
+        self.branches[..among].iter().rposition(|branch| branch.lineage == lineage)
+    }
+
+    pub(super) fn add(&mut self, lineage: LineageNo, from: Option<Origin>) -> usize {
+        self.branches.push(Branch { lineage, from: from.map(Box::new), last: 0 });
+        self.branches.len() - 1
+    }
+
+    /// Moves the key to an unrelated lineage, as happens in a slot migration.
+    pub(super) fn move_to(
+        &mut self,
+        lineage: LineageNo,
+        inherited: u32,
+        at: Time,
+        incident: Option<usize>,
+    ) {
+        if let Some(home) = self.home.filter(|_| !self.branches.is_empty()) {
+            let branch = self.branch_in(home, self.branches.len());
+            let branch = branch.unwrap_or_else(|| self.add(home, None));
+            self.add(lineage, Some(Origin { branch, inherited, at, incident }));
+        }
+        self.home = Some(lineage);
+    }
+
+    fn key(&self) -> Key<'_> {
+        Key { bytes: &self.name, slot: self.slot }
+    }
+
+    /// Returns the key's counter value or list length on a node.
+    pub(super) fn count(&self, node: &Node) -> u32 {
+        match (node.keys.get(self.key()).map(|entry| &entry.value), &self.elements) {
+            (Some(Value::String(text)), None) => parse_counter(text),
+            (Some(Value::List(list)), Some(_)) => u32::try_from(list.len()).unwrap_or(u32::MAX),
+            _ => 0,
+        }
+    }
+
+    /// Returns the length of the list on a node, up to the first element that differs from the
+    /// acknowledged one. `limit` gives the surviving length of each branch.
+    pub(super) fn valid_prefix_len(&self, node: &Node, limit: impl Fn(usize) -> u32) -> u32 {
+        let entry = node.keys.get(self.key()).map(|entry| &entry.value);
+        let (Some(Value::List(list)), Some(elements)) = (entry, &self.elements) else {
+            return self.count(node);
+        };
+        let is_wrong = |element: &&Element| {
+            let stored = element.length.checked_sub(1).and_then(|stored| list.get(stored as usize));
+            let parsed = stored.map(|text| number::parse(text).and_then(|n| u64::try_from(n).ok()));
+            element.length <= limit(element.branch as usize)
+                && parsed.is_some_and(|number| number != Some(element.number))
+        };
+        let wrong = elements.iter().filter(is_wrong).map(|element| element.length - 1).min();
+        wrong.unwrap_or_else(|| self.count(node))
+    }
+}
+
+/// Parses a counter value, returning 0 if it is invalid or out of range.
+pub(crate) fn parse_counter(text: &[u8]) -> u32 {
+    number::parse(text).and_then(|number| u32::try_from(number).ok()).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn compaction_preserves_all_values(
+            gaps in prop::collection::vec(1_u32..3, 1..900),
+            fork in 0_u64..900,
+        ) {
+            let mut key_history = KeyHistory::new("a".to_owned(), false);
+            let mut lineages = crate::workload::history::lineage::DatasetLineages::default();
+            let lineage = lineages.begin(None, Time::ZERO, None, Box::default());
+            key_history.add(lineage, None);
+            let mut value = 0;
+            let numbers: Vec<u32> = gaps.iter().map(|gap| { value += gap; value }).collect();
+            for (at, &value) in (0..).map(Time).zip(&numbers) {
+                let has_no_fork_between = |_, from: Time, to: Time| !(from.0 < fork && fork <= to.0);
+                key_history.record(AckedWrite { at, value, by: NodeNo(1), branch: 0 }, has_no_fork_between);
+            }
+            let older = key_history.older.iter().flat_map(|run| run.first..=run.last.value);
+            let all: Vec<u32> = older.chain(key_history.recent.iter().map(|entry| entry.value)).collect();
+            prop_assert_eq!(&all, &numbers);
+            prop_assert_eq!(key_history.recent.len(), numbers.len().min(RECENT_WRITES));
+            for run in &key_history.older {
+                let first = run.last.at.0 - u64::from(run.last.value - run.first);
+                prop_assert!(first >= fork || run.last.at.0 < fork, "a range must not span a fork");
+            }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Slot ownership as determined from the state of all nodes.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use crate::network::NodeNo;
+use crate::world::World;
+use sim_node::Node;
+use sim_node::bus::Bus;
+use sim_store::id::{NodeId, NodeIx};
+use sim_store::slot::owners::Owners;
+use sim_store::slot::{Slot, SlotSet};
+
+/// Returns the slots that a node claims for itself.
+pub(super) fn own_slots(bus: &Bus) -> SlotSet {
+    let mut slots = SlotSet::default();
+    for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
+        slots.insert_run(first, last);
+    }
+    slots
+}
+
+/// Returns the slots claimed by masters with a higher config epoch than this node. Those claims win
+/// (§5.8.3).
+pub(super) fn claimed_by_newer_masters(world: &World, bus: &Bus) -> SlotSet {
+    let own = bus.table.peer(bus.myself).config_epoch.0;
+    let mut slots = SlotSet::default();
+    for (_, newer, _) in masters(world).filter(|&(_, _, (epoch, _))| epoch > own) {
+        slots.union_with(&own_slots(newer));
+    }
+    slots
+}
+
+/// Returns a node's cluster state, or `None` if it has not loaded nodes.conf yet.
+pub(super) fn bus_of(node: &Node) -> Option<&Bus> {
+    node.cluster().filter(|bus| !bus.table.is_empty())
+}
+
+/// Finds the running node with the given ID.
+pub(super) fn find_by_id(world: &World, name: NodeIx) -> Option<(NodeNo, &Node)> {
+    let nodes = (0..world.node_count() as u32).map(NodeNo);
+    let mut running = nodes.filter_map(|node| Some((node, world.node(node)?)));
+    running.find(|(_, server)| bus_of(server).is_some_and(|bus| bus.table.node(bus.myself) == name))
+}
+
+/// Returns the masters that have finished loading, each with the priority of its slot claims. The
+/// higher config epoch wins, and the smaller ID breaks ties (§5.11).
+fn masters(world: &World) -> impl Iterator<Item = (NodeNo, &Bus, (u64, Reverse<NodeId>))> {
+    let nodes = (0..world.node_count() as u32).map(NodeNo);
+    let serving = nodes.filter_map(|node| Some((node, world.node(node)?)));
+    let serving = serving.filter(|(_, server)| !server.is_loading());
+    let masters = serving.filter_map(|(node, server)| Some((node, bus_of(server)?)));
+    masters.filter(|(_, bus)| bus.is_master()).map(|(node, bus)| {
+        let epoch = bus.table.peer(bus.myself).config_epoch.0;
+        (node, bus, (epoch, Reverse(bus.id_of(world.ids(), bus.myself))))
+    })
+}
+
+/// Returns the effective owner of every slot.
+pub(super) fn owners(world: &World) -> Owners<NodeNo> {
+    let mut owners = Owners::new();
+    let mut masters: Vec<_> = masters(world).collect();
+    masters.sort_by_key(|&(_, _, claim)| claim);
+    for (node, bus, _) in masters {
+        for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
+            owners.assign(first, last, Some(node));
+        }
+    }
+    owners
+}
+
+/// Returns the master with the highest-priority claim to a slot.
+pub(super) fn owner(world: &World, slot: Slot) -> Option<NodeNo> {
+    let owners = masters(world).filter(|(_, bus, _)| bus.slots.owner(slot) == Some(bus.myself));
+    owners.max_by_key(|&(_, _, claim)| claim).map(|(node, _, _)| node)
+}
+
+/// Returns the masters that are importing each slot.
+pub(super) fn importers(world: &World) -> BTreeMap<Slot, Vec<NodeNo>> {
+    let mut importers: BTreeMap<Slot, Vec<NodeNo>> = BTreeMap::new();
+    for (node, bus, _) in masters(world) {
+        for &slot in bus.slots.importing.keys() {
+            importers.entry(slot).or_default().push(node);
+        }
+    }
+    importers
+}
+
+/// Returns true if a node has the slot in the importing state.
+pub(super) fn imports(world: &World, node: NodeNo, slot: Slot) -> bool {
+    let bus = world.node(node).and_then(Node::cluster);
+    bus.is_some_and(|bus| bus.slots.importing.contains_key(&slot))
+}

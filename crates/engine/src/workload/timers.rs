@@ -1,0 +1,93 @@
+//! A timer queue for the clients of a workload.
+
+use sim_store::time::Time;
+
+/// A sentinel that sorts after every real alarm.
+const UNSET: (Time, u32) = (Time(u64::MAX), u32::MAX);
+
+/// A set of timers with at most one per client.
+///
+/// A client's deadline moves with every command. Leaving its alarm in place to fire early is
+/// cheaper than resetting it each time.
+#[derive(Debug)]
+pub(crate) struct Alarms {
+    /// A tournament tree. The second half holds each client's alarm, and entry `i` is the earlier of entries `2 * i` and
+    /// `2 * i + 1`, so entry 1 is the earliest.
+    tree: Vec<(Time, u32)>,
+}
+
+impl Alarms {
+    pub(crate) fn new(clients: u32) -> Alarms {
+        Alarms { tree: vec![UNSET; 2 * clients.max(1) as usize] }
+    }
+
+    /// Returns the earliest alarm and its client.
+    #[inline]
+    pub(crate) fn first(&self) -> Option<(Time, u32)> {
+        Some(self.tree[1]).filter(|&first| first != UNSET)
+    }
+
+    /// Like [`set`](Alarms::set), but keeps an earlier alarm.
+    #[inline]
+    pub(crate) fn bring_forward(&mut self, client: usize, alarm: Option<Time>) {
+        let current = self.tree[self.tree.len() / 2 + client];
+        if alarm.is_none_or(|time| (time, client as u32) < current) {
+            self.set(client, alarm);
+        }
+    }
+
+    /// Replaces the alarm of a client.
+    pub(crate) fn set(&mut self, client: usize, alarm: Option<Time>) {
+        let mut at = self.tree.len() / 2 + client;
+        let mut winner = alarm.map_or(UNSET, |time| (time, client as u32));
+        while std::mem::replace(&mut self.tree[at], winner) != winner && at > 1 {
+            winner = winner.min(self.tree[at ^ 1]);
+            at /= 2;
+        }
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.tree.fill(UNSET);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bring_forward_never_postpones_an_alarm() {
+        let mut alarms = Alarms::new(2);
+        alarms.set(0, Some(Time(30)));
+        alarms.set(1, Some(Time(20)));
+        assert_eq!(alarms.first(), Some((Time(20), 1)));
+        alarms.bring_forward(0, Some(Time(10)));
+        assert_eq!(alarms.first(), Some((Time(10), 0)));
+        alarms.bring_forward(0, Some(Time(40)));
+        assert_eq!(alarms.first(), Some((Time(10), 0)));
+        alarms.set(0, Some(Time(40)));
+        assert_eq!(alarms.first(), Some((Time(20), 1)));
+        alarms.bring_forward(1, None);
+        assert_eq!(alarms.first(), Some((Time(40), 0)), "`None` should clear the alarm");
+        alarms.clear();
+        assert_eq!(alarms.first(), None);
+        alarms.bring_forward(1, Some(Time(50)));
+        assert_eq!(alarms.first(), Some((Time(50), 1)));
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn first_alarm_is_the_minimum(
+            clients in 1..12_u32,
+            changes in proptest::collection::vec((0..12_u32, proptest::option::of(0..9_u64)), 0..60),
+        ) {
+            let (mut alarms, mut model) = (Alarms::new(clients), vec![None; clients as usize]);
+            for (client, time) in changes {
+                let client = client % clients;
+                alarms.set(client as usize, time.map(Time));
+                model[client as usize] = time.map(|time| (Time(time), client));
+                assert_eq!(alarms.first(), model.iter().flatten().min().copied());
+            }
+        }
+    }
+}

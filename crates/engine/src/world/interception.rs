@@ -1,0 +1,135 @@
+//! Interception of individual messages, which drops the next few of a type on a path or holds the
+//! next one.
+//!
+//! The network never inspects payloads, so messages are matched here before they reach it. Holding
+//! a message preserves TCP ordering: later data on the same connection queues behind it, and the
+//! other direction is unaffected.
+
+use std::collections::BTreeMap;
+
+use crate::network::message::Message;
+use crate::network::{NodeNo, Site};
+use crate::world::event::LinkEvent;
+use crate::world::observe::Fault;
+use crate::world::{FaultError, Program, RecordPayload, World};
+use sim_node::effect::LinkId;
+use sim_node::wire::packet::MessageType;
+
+/// The sender, receiver and kind of the messages to intercept.
+pub type MessageFilter = (NodeNo, NodeNo, MessageMatch);
+
+/// A class of messages to intercept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum MessageMatch {
+    /// Bus packets of the given type.
+    Bus(MessageType),
+    /// Any message on a replication link.
+    Replication,
+}
+
+impl From<MessageType> for MessageMatch {
+    fn from(kind: MessageType) -> MessageMatch {
+        MessageMatch::Bus(kind)
+    }
+}
+
+/// The action to take on an intercepted message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Interception {
+    /// Drops this many matching messages.
+    Lose(u32),
+    /// Holds the next matching message until it is released.
+    Hold,
+}
+
+/// The active interception rules.
+pub(crate) type Interceptors = BTreeMap<MessageFilter, Interception>;
+
+impl<P: Program> World<P> {
+    /// Intercepts the messages that match a filter.
+    ///
+    /// # Errors
+    /// Returns an error if the same filter is already active.
+    pub fn intercept(&mut self, filter: MessageFilter, action: Interception) -> Result<(), FaultError> {
+        if self.interceptors.contains_key(&filter) {
+            return Err(FaultError::TrapIsSet);
+        }
+        self.begin_fault(&Fault::Trap(filter, action));
+        self.interceptors.insert(filter, action);
+        Ok(())
+    }
+
+    /// Returns the active interception for a filter, if any.
+    #[must_use]
+    pub fn interception(&self, filter: MessageFilter) -> Option<Interception> {
+        self.interceptors.get(&filter).copied()
+    }
+
+    /// Stops intercepting new messages for a filter. Messages that are already held stay held.
+    pub fn remove_interception(&mut self, filter: MessageFilter) {
+        self.interceptors.remove(&filter);
+    }
+
+    /// Returns true if any message from one node to another is being held.
+    #[must_use]
+    pub fn is_holding(&self, from: NodeNo, to: NodeNo) -> bool {
+        !self.network.stopped_between(from.into(), to.into()).is_empty()
+    }
+
+    /// Releases the messages held from one node to another, and returns the number of connections
+    /// affected.
+    pub fn release(&mut self, from: NodeNo, to: NodeNo) -> usize {
+        self.begin_fault(&Fault::Release(from, to));
+        let held = self.network.stopped_between(from.into(), to.into());
+        for &link in &held {
+            self.network.resume(link);
+            self.send_held(link);
+        }
+        held.len()
+    }
+
+    /// Applies any matching interception to a message. Returns the message if there is no match.
+    pub(super) fn apply_interception(
+        &mut self,
+        node: NodeNo,
+        link: LinkId,
+        messages: MessageMatch,
+        message: Message,
+    ) -> Option<Message> {
+        let to = self.network.connection(link).end(link.other()).site();
+        let Some(Site::Node(to)) = to else { return Some(message) };
+        let filter = (node, to, messages);
+        let Some(&trap) = self.interceptors.get(&filter) else { return Some(message) };
+        if self.observers.wants.faults {
+            self.record(RecordPayload::Trapped(filter, trap));
+        }
+        match trap {
+            Interception::Lose(left) => {
+                match left {
+                    2.. => self.interceptors.insert(filter, Interception::Lose(left - 1)),
+                    _ => self.interceptors.remove(&filter),
+                };
+                self.lose(link, message);
+            }
+            Interception::Hold => {
+                self.interceptors.remove(&filter);
+                self.flush_earlier_messages(link);
+                self.network.stop(link);
+                self.network.hold(self.now, self.current, link, message);
+            }
+        }
+        None
+    }
+
+    /// Flushes earlier messages that Nagle's algorithm was delaying, so that they are not held too.
+    fn flush_earlier_messages(&mut self, link: LinkId) {
+        if self.network.is_held_back(link) {
+            return;
+        }
+        let mut waiting = self.network.take_held(link);
+        while let Some((by, message)) = self.network.next_held(&mut waiting) {
+            let at = self.network.hop(self.now, link);
+            self.schedule_for(by, link.other(), at, LinkEvent::Arrival(message));
+        }
+    }
+}

@@ -1,0 +1,456 @@
+//! The level and text of every cluster log line (§13).
+//!
+//! The texts match Redis byte for byte. Each entry starts with the Redis 6.2.3 wording. An `in`
+//! clause gives the wording or level for later releases, and an `only` clause restricts a line that
+//! 6.2.3 does not have to the releases that do.
+
+use std::fmt::{self, Write};
+use std::net::IpAddr;
+
+use crate::bus::election::CantFailoverReason;
+use crate::bus::{Bus, BusCtx};
+use crate::effect::Effect;
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use crate::wire::packet::{Epoch, Packet};
+use sim_store::id::{Endpoint, NodeId};
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
+use sim_store::slot::Slot;
+use sim_store::text::log::{Level, Role};
+use sim_store::text::written;
+use sim_store::time::Millis;
+
+// Release ranges for the `only` and `in` clauses below. The first matching `in` clause wins.
+const VALKEY: Since = Since::VALKEY;
+const VALKEY_8_1: Since = Since::valkey(8, 1);
+const VALKEY_9: Since = Since::valkey(9, 0);
+const VALKEY_9_1: Since = Since::valkey(9, 1);
+const REDIS_7_2_ONLY: Since = Since::redis_only(7, 2);
+const REDIS_7_4_AND_VALKEY: Since = Since::redis(7, 4).and_valkey(7, 2);
+
+const NAME_DEFAULTS_TO_ADDRESS: Since = Since::valkey(9, 1);
+
+/// Generates [`BusLine`] from a table of log lines. Format arguments are evaluated only when the
+/// line is written.
+macro_rules! lines {
+    ($(
+        $line:ident $({ $($field:ident: $kind:ty),+ })? $(only $having:ident)?
+            = $level:ident($($text:tt)+) $(, in $releases:ident = $its_level:ident($($its_text:tt)+))*;
+    )+) => {
+        /// A cluster log line and its arguments.
+        #[derive(Debug, Clone, Copy)]
+        pub(crate) enum BusLine<'a> {
+            $($line $({ $($field: $kind),+ })?,)+
+        }
+
+        impl BusLine<'_> {
+            /// Returns true if `release` logs this line.
+            fn is_in(&self, release: Release) -> bool {
+                match self {
+                    $($(BusLine::$line { .. } => $having.is_in(release),)?)+
+                    _ => true,
+                }
+            }
+
+            #[inline]
+            fn level(&self, release: Release) -> Level {
+                match self {
+                    $(BusLine::$line { .. } => match release {
+                        $(_ if $releases.is_in(release) => Level::$its_level,)*
+                        _ => Level::$level,
+                    },)+
+                }
+            }
+
+            fn write(&self, release: Release, out: &mut String) -> fmt::Result {
+                match self {
+                    $(BusLine::$line $({ $($field),+ })? => match release {
+                        $(_ if $releases.is_in(release) => write!(out, $($its_text)+),)*
+                        _ => write!(out, $($text)+),
+                    },)+
+                }
+            }
+        }
+    };
+}
+
+lines! {
+    // Startup (§12.3, §13.3).
+    UnknownVariable { name: &'a str } = Warning("Skipping unknown cluster config variable '{name}'");
+    ConfigLoaded { me: NodeId } = Notice("Node configuration loaded, I'm {me}");
+    NoConfig { me: NodeId } = Notice("No cluster configuration found, I'm {me}");
+    KeysOfOtherNode { slot: Slot }
+        = Warning("I have keys for slot {slot}, but the slot is assigned to another node. Setting it to \
+                   importing state.");
+    KeysOfOtherNodeDeleted { slot: Slot }
+        = Notice("I have keys for slot {slot}, but the slot is assigned to another node. Deleting keys in the slot.");
+    KeysOfNoNode { slot: Slot }
+        = Warning("I have keys for unassigned slot {slot}. Taking responsibility for it.");
+
+    // Links and packets (§3, §5).
+    Connecting { node: NodeId, to: Endpoint }
+        = Debug("Connecting with Node {node} at {}:{}", to.ip_text(), to.cport);
+    NoAddress { cport: u16 }
+        = Debug("Unable to connect to Cluster Node []:{cport} -> Name or service not known");
+    Refused { node: NodeId, to: Endpoint }
+        = Verbose("Connection with Node {node} at {}:{} failed: Connection refused", to.ip_text(), to.cport);
+    LinkReset = Debug("I/O error reading from node link: Connection reset by peer");
+    LinkClosed = Debug("I/O error reading from node link: connection closed");
+    Accepting { ip: IpAddr, port: u16 } = Verbose("Accepting cluster node connection from {ip}:{port}");
+    Pinging { node: NodeId } = Debug("Pinging node {node}");
+    Processing { packet: &'a Packet }
+        = Debug("--- Processing packet of type {}, {} bytes", packet.kind as u8, packet.wire_bytes());
+    PingBegins { by: Option<PeerIx> } = Debug("Ping packet received: {}", Pointer(*by));
+    PingReceived { by: Option<PeerIx> } = Debug("ping packet received: {}", Pointer(*by));
+    PongReceived { by: Option<PeerIx> } = Debug("pong packet received: {}", Pointer(*by));
+    Gossip { about: NodeId, at: Endpoint, flags: Flags }
+        = Debug("GOSSIP {about} {}:{}@{} {flags}", at.ip_text(), at.port, at.cport);
+
+    // Membership and addresses (§3.8, §5.3, §5.5).
+    MeetingBegins { at: Endpoint, client: &'a str } only VALKEY_8_1
+        = Notice("Cluster meet {}:{} (user request from '{client}').", at.ip_text(), at.port);
+    MeetingRepeated { node: NodeId } only VALKEY_8_1
+        = Notice("Sending MEET packet to node {node} because there is no inbound link for it");
+    LinkIsOld { node: NodeId } only VALKEY_8_1
+        = Notice("Freeing outbound link to node {node} after receiving a MEET packet from this known node");
+    MeetingEnds { node: NodeId } only VALKEY_8_1
+        = Notice("Successfully completed handshake with {node}");
+    Renamed { from: NodeId, to: NodeId } = Debug("Renaming node {from} into {to}");
+    HandshakeCompleted { node: NodeId } = Debug("Handshake with node {node} completed.");
+    KnownAlready { node: NodeId }
+        = Verbose("Handshake: we already know node {node}, updating the address if needed.");
+    SenderIdMismatch { node: NodeId, age: Millis, flags: u16 }
+        = Debug("PONG contains mismatching sender ID. About node {node} added {age} ms ago, having flags \
+                 {flags}");
+    MyAddress { ip: IpAddr } = Warning("IP address for this node updated to {ip}");
+    NewAddress { node: NodeId, at: Endpoint }
+        = Warning("Address updated for node {node}, now {}:{}", at.ip_text(), at.port);
+
+    // Failures (§6).
+    PossiblyFailing { node: NodeId } = Debug("*** NODE {node} possibly failing");
+    PossiblyFailingNotice { node: NodeId } = Notice("NODE {node} possibly failing.");
+    ReportedFailing { by: NodeId, node: NodeId }
+        = Verbose("Node {by} reported node {node} as not reachable."),
+        in VALKEY_9 = Verbose("Node {by} reported node {node} as not reachable."),
+        in VALKEY = Notice("Node {by} reported node {node} as not reachable.");
+    ReportedBack { by: NodeId, node: NodeId } = Verbose("Node {by} reported node {node} is back online."),
+        in VALKEY_9 = Verbose("Node {by} reported node {node} is back online."),
+        in VALKEY = Notice("Node {by} reported node {node} is back online.");
+    MarkedFailing { node: NodeId } = Notice("Marking node {node} as failing (quorum reached).");
+    FailReceived { by: NodeId, node: NodeId } = Notice("FAIL message received from {by} about {node}");
+    FailIgnored { by: NodeId, node: NodeId }
+        = Notice("Ignoring FAIL message from unknown node {by} about {node}");
+    ReplicaBack { node: NodeId }
+        = Notice("Clear FAIL state for node {node}: replica is reachable again."),
+        in REDIS_7_2_ONLY = Notice("Clear FAIL state for node {node}:replica is reachable again.");
+    EmptyMasterBack { node: NodeId }
+        = Notice("Clear FAIL state for node {node}: master without slots is reachable again."),
+        in REDIS_7_2_ONLY = Notice("Clear FAIL state for node {node}:master without slots is reachable again.");
+    MasterBack { node: NodeId }
+        = Notice("Clear FAIL state for node {node}: is reachable again and nobody is serving its slots after \
+                  some time.");
+    ClusterUp = Warning("Cluster state changed: ok");
+    ClusterDown = Warning("Cluster state changed: fail");
+    DownUncovered
+        = Warning("Cluster is currently down: At least one hash slot is not served by any available node. Please \
+                   check the 'cluster-require-full-coverage' configuration.");
+    DownMinority = Warning("Cluster is currently down: I am part of a minority partition.");
+
+    // Slots, epochs and roles (§2.8, §5.6 to §5.11, §8.7, §9).
+    OldClaim { by: NodeId, owner: NodeId }
+        = Verbose("Node {by} has old slots configuration, sending an UPDATE message about {owner}");
+    UpdateReceived { by: NodeId, by_shard: ShardId, about: NodeId, shard: ShardId, old: Epoch, new: Epoch }
+        only VALKEY_9
+        = Notice("Processing UPDATE message received from {by} in shard {by_shard} about node {about} in shard {shard}. \
+                  old configEpoch {old}, new configEpoch {new}");
+    UpdateAboutMe = Warning("Discarding UPDATE message about myself.");
+    NowReplica { of: NodeId, shard: ShardId }
+        = Warning("Configuration change detected. Reconfiguring myself as a replica of {of}"),
+        in VALKEY
+        = Warning("Configuration change detected. Reconfiguring myself as a replica of node {of} in shard {shard}");
+    SubReplica { of: NodeId }
+        = Warning("I'm a sub-replica! Reconfiguring myself as a replica of grandmaster {of}");
+    NowReplicaOf { node: NodeId, of: NodeId, shard: ShardId } only VALKEY
+        = Notice("Node {node} is now a replica of node {of} in shard {shard}");
+    NowMaster { node: NodeId, shard: ShardId } only VALKEY_9
+        = Notice("Reconfiguring node {node} as primary for shard {shard}");
+    OtherSlots { by: NodeId, shard: ShardId } only VALKEY_9
+        = Notice("Mismatch in topology information for sender node {by} in shard {shard}");
+    OldRole { by: NodeId, shard: ShardId, epoch: Epoch, newer: Epoch } only REDIS_7_4_AND_VALKEY
+        = Notice("Ignore stale message from {by} in shard {shard}; gossip config epoch: {epoch}, current config \
+                  epoch: {newer}");
+    LeavesShard { node: NodeId, shard: ShardId, count: u16 } only REDIS_7_4_AND_VALKEY
+        = Notice("Node {node} is no longer master of shard {shard}; removed all {count} slot(s) it used to own");
+    JoinsShard { node: NodeId, shard: ShardId } only REDIS_7_4_AND_VALKEY
+        = Notice("Node {node} is now part of shard {shard}");
+    SlotsHandedOver { by: NodeId, to: NodeId, shard: ShardId, count: u16, epoch: Epoch } only REDIS_7_4_AND_VALKEY
+        = Notice("A failover occurred in shard {shard}; node {by} lost {count} slot(s) to node {to} with a config \
+                  epoch of {epoch}"),
+        in VALKEY
+        = Notice("A failover occurred in shard {shard}; node {by} lost {count} slot(s) and failed over to node {to} \
+                  with a config epoch of {epoch}");
+    DirtySlot { slot: Slot, me: NodeId, shard: ShardId } only VALKEY_9
+        = Notice("Deleting keys in dirty slot {slot} on node {me} in shard {shard}");
+    SlotsMoved { first: Slot, last: Slot, from: NodeId, from_shard: ShardId, to: NodeId, shard: ShardId }
+        only VALKEY
+        = Notice("Slot {first} is migrated from node {from} in shard {from_shard} to node {to} in shard {shard}."),
+        in VALKEY_9
+        = Notice("Slot range [{first}, {last}] is migrated from node {from} in shard {from_shard} to node {to} in \
+                  shard {shard}.");
+    MigrationEnds { slot: Slot, to: NodeId, shard: ShardId } only VALKEY
+        = Notice("Slot {slot} is no longer being migrated to node {to} in shard {shard}.");
+    Migrating { to: NodeId } = Warning("Migrating to orphaned master {to}");
+    EpochTaken { epoch: Epoch } = Warning("New configEpoch set to {epoch}");
+    EpochCollision { with: NodeId, epoch: Epoch }
+        = Verbose("WARNING: configEpoch collision with node {with}. configEpoch set to {epoch}");
+    SlotMigrating { slot: Slot, to: NodeId } only VALKEY
+        = Notice("Migrating slot {slot} to node {to}");
+    SlotImporting { slot: Slot, from: NodeId } only VALKEY
+        = Notice("Importing slot {slot} from node {from}");
+    SlotAssigned { slot: Slot, to: NodeId, shard: ShardId } only VALKEY
+        = Notice("Assigning slot {slot} to node {to} in shard {shard}");
+    SlotStable { slot: Slot } only VALKEY = Notice("Marking slot {slot} stable");
+    EpochAfterImport { slot: Slot } = Warning("configEpoch updated after importing slot {slot}"),
+        in VALKEY = Warning("ConfigEpoch updated after importing slot {slot}");
+    EpochAssigned { epoch: Epoch } = Warning("configEpoch set to {epoch} via CLUSTER SET-CONFIG-EPOCH");
+    EpochReset = Warning("configEpoch set to 0 via CLUSTER RESET HARD");
+    Forgets { node: NodeId, client: &'a str } only VALKEY_8_1
+        = Notice("Cluster forget {node} (user request from '{client}').");
+    Resets { client: &'a str } only VALKEY_8_1
+        = Notice("Cluster reset (user request from '{client}').");
+    LeavesMaster { client: &'a str } only VALKEY_9
+        = Notice("Stop replication and turning myself into empty primary (request from '{client}').");
+    NewShard { shard: ShardId } only VALKEY_9_1
+        = Notice("Moving myself to a new shard {shard}.");
+    HardReset { me: NodeId } = Notice("Node hard reset, now I'm {me}");
+
+    // Elections (§8.2, §8.3).
+    ElectionDelayed { delay: Millis, rank: u32, shard_rank: u32, offset: u64 }
+        = Warning("Start of election delayed for {delay} milliseconds (rank #{rank}, offset {offset})."),
+        in VALKEY
+        = Warning("Start of election delayed for {delay} milliseconds (rank #{rank}, primary rank \
+                   #{shard_rank}, offset {offset}).");
+    RankRaised { rank: u32, added: Millis }
+        = Warning("Replica rank updated to #{rank}, added {added} milliseconds of delay.");
+    BestReplica = Notice("This is the best ranked replica and can initiate the election immediately.");
+    NowBestReplica = Notice("Myself become the best ranked replica, initiate the election immediately.");
+    ShardRankChanged { rank: u32, added: Millis }
+        = Notice("Failed primary rank updated to #{rank}, added {added} milliseconds of delay.");
+    ElectionGivenUp { epoch: Epoch, by: NodeId, newer: Epoch }
+        = Warning("Failover election in progress for epoch {epoch}, but received a claim from node {by} with an \
+                   equal or higher epoch {newer}. Resetting the election since we cannot win an election in the past.");
+    ElectionStarts { epoch: Epoch, own: Epoch }
+        = Warning("Starting a failover election for epoch {epoch}."),
+        in VALKEY
+        = Warning("Starting a failover election for epoch {epoch}, node config epoch is {own}");
+    ElectionWon = Warning("Failover election won: I'm the new master.");
+    EpochWon { epoch: Epoch } = Warning("configEpoch set to {epoch} after successful failover");
+    NoFailover { why: CantFailoverReason } = Warning("Currently unable to failover: {why}");
+
+    // Votes (§8.4).
+    VoteGranted { to: NodeId, epoch: Epoch }
+        = Warning("Failover auth granted to {to} for epoch {epoch}");
+    OldRequest { to: NodeId, epoch: Epoch, current: Epoch }
+        = Warning("Failover auth denied to {to}: reqEpoch ({epoch}) < curEpoch({current})");
+    AlreadyVoted { to: NodeId, epoch: Epoch }
+        = Warning("Failover auth denied to {to}: already voted for epoch {epoch}");
+    RequesterIsMaster { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: it is a master node"),
+        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: it is a master node");
+    MasterUnknown { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: I don't know its master"),
+        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: I don't know its master");
+    NotSafeToVote { to: NodeId }
+        = Warning("Failover auth denied to {to}: it is not safe to vote in this moment)");
+    MasterUp { to: NodeId, epoch: Epoch } = Warning("Failover auth denied to {to}: its master is up"),
+        in VALKEY = Warning("Failover auth denied to {to} for epoch {epoch}: its master is up");
+    VotedRecently { to: NodeId, rest: Millis }
+        = Warning("Failover auth denied to {to}: can't vote about this master before {rest} milliseconds");
+    OldSlot { to: NodeId, slot: Slot, newer: Epoch, epoch: Epoch }
+        = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqEpoch ({epoch})"),
+        in VALKEY = Warning("Failover auth denied to {to}: slot {slot} epoch ({newer}) > reqConfigEpoch ({epoch})");
+
+    // Manual failovers (§8.5).
+    TakesOver { client: &'a str } = Warning("Taking over the master (user request)."),
+        in VALKEY = Notice("Taking over the master (user request from '{client}').");
+    FailoverAccepted { client: &'a str } = Warning("Manual failover user request accepted."),
+        in VALKEY = Notice("Manual failover user request accepted (user request from '{client}').");
+    ForceAcceptedFromMaster { client: &'a str }
+        = Notice("Forced failover primary request accepted (primary request from '{client}').");
+    ForceAccepted { client: &'a str } = Warning("Forced failover user request accepted."),
+        in VALKEY = Notice("Forced failover user request accepted (user request from '{client}').");
+    FailoverRequested { by: NodeId } = Warning("Manual failover requested by replica {by}.");
+    PausedOffset { offset: u64 }
+        = Warning("Received replication offset for paused master manual failover: {offset}");
+    StreamProcessed = Warning("All master replication stream processed, manual failover can start.");
+    VotesSoFar { needed: u32, votes: u32 }
+        = Notice("Needed quorum: {needed}. Number of votes received so far: {votes}");
+    NewMaster { shard: ShardId, old: NodeId } only VALKEY
+        = Notice("Setting myself to primary in shard {shard} after failover; my old primary is {old}");
+    FailoverTimedOut = Warning("Manual failover timed out.");
+}
+
+impl Bus {
+    /// Writes a cluster log line in the wording of the simulated release, if its level is enabled.
+    #[inline(always)]
+    pub(crate) fn log(&self, ctx: &mut BusCtx<'_>, line: BusLine<'_>) {
+        if ctx.out.log_level.is_some() && ctx.logs(line.level(ctx.config.version.release())) {
+            self.log_by_level(ctx, line);
+        }
+    }
+
+    #[cold]
+    fn log_by_level(&self, ctx: &mut BusCtx<'_>, line: BusLine<'_>) {
+        let release = ctx.config.version.release();
+        let is_later = release.logs_node_names();
+        let level = match line.level(release) {
+            Level::Warning if is_later && !line.stays_warning() => Level::Notice,
+            level => level,
+        };
+        if ctx.logs(level) && line.is_in(release) {
+            let mut text = written(|out| line.write(release, out));
+            if is_later && line.names_nodes() {
+                text = self.with_names(ctx, &release.reword_log(level, text).1);
+            }
+            let role = if ctx.replication().has_master { Role::Replica } else { Role::Master };
+            ctx.out.effects.push(Effect::Log { level, role, text });
+        }
+    }
+}
+
+impl BusLine<'_> {
+    /// Returns true if the line is still a warning in later versions, which demote most 6.2.3
+    /// warnings to notices.
+    fn stays_warning(&self) -> bool {
+        matches!(
+            self,
+            BusLine::UnknownVariable { .. }
+                | BusLine::ClusterDown
+                | BusLine::DownUncovered
+                | BusLine::DownMinority
+                | BusLine::ElectionGivenUp { .. }
+                | BusLine::OldRequest { .. }
+                | BusLine::AlreadyVoted { .. }
+                | BusLine::RequesterIsMaster { .. }
+                | BusLine::MasterUnknown { .. }
+                | BusLine::MasterUp { .. }
+                | BusLine::NotSafeToVote { .. }
+                | BusLine::VotedRecently { .. }
+                | BusLine::OldSlot { .. }
+                | BusLine::FailoverTimedOut
+        )
+    }
+
+    /// Returns true if later versions append the node name to each ID in this line.
+    fn names_nodes(&self) -> bool {
+        !matches!(
+            self,
+            BusLine::ConfigLoaded { .. }
+                | BusLine::NoConfig { .. }
+                | BusLine::HardReset { .. }
+                | BusLine::Forgets { .. }
+        )
+    }
+}
+
+impl Bus {
+    /// Appends the node name in parentheses to each node ID in `line`. An unset name is empty, or
+    /// the node's address since Valkey 9.1.
+    fn with_names(&self, ctx: &BusCtx<'_>, line: &str) -> String {
+        const DIGITS: usize = 40;
+        let has_address = NAME_DEFAULTS_TO_ADDRESS.is_in(ctx.config.version.release());
+        let mut named = String::new();
+        for word in line.split_inclusive(' ') {
+            let id = word.get(..DIGITS).and_then(|digits| digits.parse::<NodeId>().ok());
+            let peer = id.and_then(|id| self.table.find_id(ctx.ids, id));
+            let Some(ix) = peer else {
+                named.push_str(word);
+                continue;
+            };
+            let at = ctx.ids.endpoint(self.table.endpoint(ix));
+            let given = self.names_of(ix).map_or("", |names| names.human.as_str());
+            let name = match has_address && given.is_empty() {
+                true => format!("{}:{}", at.ip_text(), at.port),
+                false => given.to_owned(),
+            };
+            let (id, rest) = word.split_at(DIGITS);
+            named.push_str(&format!("{id} ({name}){rest}"));
+        }
+        named
+    }
+}
+
+/// A shard ID, as shown in log lines and `nodes.conf`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ShardId(pub(crate) NodeId);
+
+impl ShardId {
+    pub(crate) fn id(self) -> NodeId {
+        self.0.to_shard_id()
+    }
+}
+
+impl fmt::Display for ShardId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.id().fmt(f)
+    }
+}
+
+impl fmt::Display for CantFailoverReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            CantFailoverReason::DataAge => {
+                "Disconnected from master for longer than allowed. Please check the \
+                 'cluster-replica-validity-factor' configuration option."
+            }
+            CantFailoverReason::WaitingDelay => "Waiting the delay before I can start a new failover.",
+            CantFailoverReason::Expired => "Failover attempt expired.",
+            CantFailoverReason::WaitingVotes => "Waiting for votes, but majority still not reached.",
+        })
+    }
+}
+
+/// A fake `clusterNode` pointer for debug log lines, distinct for each node.
+struct Pointer(Option<PeerIx>);
+
+impl fmt::Display for Pointer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            None => f.write_str("(nil)"),
+            Some(ix) => write!(f, "{:#x}", 0x7f00_0000_0000_u64 + u64::from(ix.0) * 0x1000),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lab::{Lab, id};
+    use sim_store::rules::Version;
+    use sim_store::rules::version::Release::{Redis, Valkey};
+
+    #[test]
+    fn wording_depends_on_release() {
+        let line = BusLine::ElectionStarts { epoch: Epoch(7), own: Epoch(1) };
+        let text = |release| written(|out| line.write(release, out));
+        assert_eq!(text(Redis(8, 2, 3)), "Starting a failover election for epoch 7.");
+        let valkeys = "Starting a failover election for epoch 7, node config epoch is 1";
+        assert_eq!(text(Valkey(8, 1, 8)), valkeys);
+    }
+
+    #[test]
+    fn later_versions_append_node_names() {
+        for (version, name) in
+            [("redis-7.0", ""), ("redis-8.2", " ()"), ("valkey-9.1", " (10.0.0.2:7000)")]
+        {
+            let mut lab = Lab::formed(3, 0, 3_000);
+            lab.set_version(Version::named(version).unwrap());
+            lab.on_bus(0, |bus, ctx| bus.log(ctx, BusLine::MarkedFailing { node: id(1) }));
+            let expected = format!("Marking node {}{name} as failing (quorum reached).", id(1));
+            assert!(
+                lab.logged(0, &expected),
+                "{version}: {:?}",
+                lab.lines.last().map(|line| &line.text)
+            );
+        }
+    }
+}

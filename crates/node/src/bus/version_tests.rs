@@ -1,0 +1,290 @@
+//! Tests for version rules that no scenario exercises in isolation. Each test runs with the rule
+//! off and on. The remaining rules are tested in `tests/all/versions.rs`.
+
+use std::sync::Arc;
+
+use crate::lab::{Lab, id, slot};
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use crate::wire::packet::{Body, Epoch, MessageType};
+use sim_store::rules::{Rule, Timing, Version};
+use sim_store::time::Millis;
+
+/// Returns a converged cluster of three masters and three replicas, running the default version
+/// plus `rule`.
+fn converged(rule: Option<Rule>) -> Lab {
+    let mut lab = Lab::formed(3, 3, 3_000);
+    lab.run(4_000);
+    lab.set_version(rule.map_or(Version::default(), |rule| Version::default().with(rule)));
+    (0..6).for_each(|node| lab.node(node).bus.init_shards());
+    lab
+}
+
+/// Runs `experiment` without and then with `rule`, and returns both results.
+fn without_and_with<T>(rule: Rule, experiment: impl Fn(&mut Lab) -> T) -> (T, T) {
+    (experiment(&mut converged(None)), experiment(&mut converged(Some(rule))))
+}
+
+fn mark_failing(lab: &mut Lab, at: usize, about: usize) -> PeerIx {
+    let peer = lab.peer(at, about);
+    lab.node(at).bus.table.set_flags(peer, Flags::FAIL);
+    lab.node(at).bus.table.history_mut(peer).fail_time = lab.now.millis();
+    peer
+}
+
+#[test]
+fn delays_are_multiples_of_a_thirtieth_of_the_node_timeout() {
+    let version = Version::default().with(Rule::DelaysAreShort);
+    let of = |timeout| Timing::new(version, Millis(timeout));
+    assert_eq!([2_000, 15_000, 60_000].map(|it| of(it).election_delay().0), [66, 500, 500]);
+    assert_eq!([of(2_000).rank_delay(), of(2_000).shard_delay()], [Millis(132), Millis(66)]);
+}
+
+#[test]
+fn the_time_of_a_report_is_rounded_up_to_a_second() {
+    let age = |lab: &mut Lab| {
+        let mut ping = lab.message(1, MessageType::Ping);
+        ping.gossip.push(lab.gossip(2, Flags::MASTER | Flags::PFAIL));
+        lab.deliver(0, 1, &ping);
+        let about = lab.peer(0, 2);
+        let reported = lab.node(0).bus.table.fail_reports(about)[0].time;
+        (reported.0 % 1_000 == 0, reported > lab.now.millis())
+    };
+    assert_eq!(without_and_with(Rule::ReportsInSeconds, age), ((false, false), (true, true)));
+}
+
+#[test]
+fn fail_message_schedules_election_immediately() {
+    let plans = |lab: &mut Lab| {
+        let about = lab.ids.intern(id(0));
+        let mut fail = lab.message(1, MessageType::Fail);
+        fail.body = Body::Fail(about);
+        lab.clear_records();
+        lab.deliver(3, 1, &fail);
+        lab.lines.iter().any(|line| line.text.starts_with("Start of election delayed"))
+    };
+    assert_eq!(without_and_with(Rule::FailureActsAtOnce, plans), (false, true));
+}
+
+#[test]
+fn a_shard_waits_for_failed_ones_with_a_smaller_id() {
+    let waits = |lab: &mut Lab| {
+        mark_failing(lab, 4, 0);
+        let master = mark_failing(lab, 4, 1);
+        lab.on_bus(4, |bus, ctx| bus.schedule_election(ctx, master));
+        lab.node(4).bus.election.shard_rank
+    };
+    assert_eq!(without_and_with(Rule::ShardsTakeTurns, waits), (0, 1));
+}
+
+#[test]
+fn smaller_id_breaks_rank_ties() {
+    let rank = |rule: Option<Rule>, replica: usize| {
+        let mut lab = Lab::formed(1, 2, 3_000);
+        lab.run(2_000);
+        lab.set_version(rule.map_or(Version::default(), |rule| Version::default().with(rule)));
+        let master = lab.peer(replica, 0);
+        let my_offset = lab.node(replica).replication.processed_offset();
+        let other = lab.peer(replica, 3 - replica);
+        lab.node(replica).bus.table.peer_mut(other).repl_offset = my_offset;
+        lab.on_bus(replica, |bus, ctx| bus.rank(ctx, master))
+    };
+    assert_eq!([1, 2].map(|replica| rank(None, replica)), [0, 0]);
+    assert_eq!([1, 2].map(|replica| rank(Some(Rule::TiesGoById), replica)), [0, 1]);
+}
+
+#[test]
+fn best_replica_sets_force_ack() {
+    let demands = |lab: &mut Lab| {
+        lab.ask(0, "SET shop open");
+        lab.run(1_500);
+        mark_failing(lab, 3, 0);
+        lab.node(3).bus.siblings.my_master_failed = true;
+        lab.on_bus(3, |bus, ctx| bus.request_votes(ctx));
+        lab.message(3, MessageType::AuthRequest).force_ack
+    };
+    assert_eq!(without_and_with(Rule::BestReplicaForcesVotes, demands), (false, true));
+}
+
+#[test]
+fn failed_master_without_slots_is_replaced() {
+    let is_replaced = |lab: &mut Lab| {
+        let master = mark_failing(lab, 3, 0);
+        lab.node(3).bus.del_node_slots(master);
+        let node = lab.node(3);
+        node.bus.master_to_replace(&node.config).is_some()
+    };
+    assert_eq!(without_and_with(Rule::EmptyMastersAreReplaced, is_replaced), (false, true));
+}
+
+#[test]
+fn a_master_that_was_just_started_does_not_vote() {
+    let votes = |lab: &mut Lab| {
+        mark_failing(lab, 1, 0);
+        let mut request = lab.message(3, MessageType::AuthRequest);
+        request.current_epoch = Epoch(9);
+        let now = lab.now.millis();
+        let bus = &mut lab.node(1).bus;
+        (bus.state_ok, bus.first_state_check, bus.current_epoch) = (false, now, Epoch(9));
+        let from = lab.peer(1, 3);
+        lab.on_bus(1, |bus, ctx| bus.vote(ctx, from, &request));
+        lab.count(1, 3, MessageType::AuthAck)
+    };
+    assert_eq!(without_and_with(Rule::RestartedMastersDoNotVote, votes), (1, 0));
+}
+
+#[test]
+fn stale_demotion_is_ignored() {
+    let is_master = |lab: &mut Lab| {
+        let successor = lab.ids.intern(id(4));
+        let mut ping = lab.message(1, MessageType::Ping);
+        (ping.replica_of, ping.config_epoch) = (Some(successor), Epoch(0));
+        lab.deliver(0, 1, &ping);
+        let sender = lab.peer(0, 1);
+        lab.node(0).bus.table.flags(sender).is_master()
+    };
+    assert_eq!(without_and_with(Rule::OldRolesAreDropped, is_master), (false, true));
+}
+
+#[test]
+fn epoch_from_replica_invalidates_old_master_packet() {
+    let is_accepted = |lab: &mut Lab| {
+        let [old, mut news] = [1, 4].map(|node| lab.message(node, MessageType::Ping));
+        news.gossip.clear();
+        (news.current_epoch, news.config_epoch) = (Epoch(9), Epoch(9));
+        lab.deliver(0, 4, &news);
+        lab.isolate(0);
+        lab.run(50);
+        lab.deliver(0, 1, &old);
+        let (sender, now) = (lab.peer(0, 1), lab.now.millis());
+        lab.node(0).bus.table.peer(sender).data_received == now
+    };
+    assert_eq!(without_and_with(Rule::OldMessagesAreDropped, is_accepted), (true, false));
+}
+
+#[test]
+fn imported_slot_is_released_only_by_migration() {
+    let refused = Some("ERR I have just imported hash slot 0".to_owned());
+    let to = |node| format!("SETSLOT 0 NODE {}", id(node));
+    for (moves_on, order, expected) in [
+        (None, to(2), refused.clone()),
+        (None, to(0), refused.clone()),
+        (None, "DELSLOTS 0".to_owned(), refused.clone()),
+        (Some(0), to(0), None),
+        (Some(0), to(2), refused),
+    ] {
+        let refusal = |lab: &mut Lab| {
+            for words in [format!("IMPORTING {}", id(0)), format!("NODE {}", id(1))] {
+                lab.ask(1, &format!("CLUSTER SETSLOT 0 {words}"));
+            }
+            if let Some(next) = moves_on {
+                lab.ask(1, &format!("CLUSTER SETSLOT 0 MIGRATING {}", id(next)));
+            }
+            lab.ask(1, &format!("CLUSTER {order}")).error().map(str::to_owned)
+        };
+        let answers = without_and_with(Rule::ImportsAreDefended, refusal);
+        assert_eq!(answers, (None, expected), "{order}");
+    }
+}
+
+#[test]
+fn stale_replica_claim_gets_no_update() {
+    let corrections = |lab: &mut Lab| {
+        let mut ping = lab.message(3, MessageType::Ping);
+        (ping.slots, ping.config_epoch) =
+            (Arc::new([slot(12_000)].into_iter().collect()), Epoch(0));
+        lab.deliver(0, 3, &ping);
+        lab.count(0, 3, MessageType::Update)
+    };
+    assert_eq!(without_and_with(Rule::ReplicasClaimNothing, corrections), (1, 0));
+}
+
+#[test]
+fn ping_carries_shard_id() {
+    let has_shard_id = |lab: &mut Lab| {
+        let master = lab.ids.intern(id(0));
+        lab.message(3, MessageType::Ping).gossip.extensions.shard == Some(master)
+    };
+    assert_eq!(without_and_with(Rule::NodesHaveShards, has_shard_id), (false, true));
+}
+
+#[test]
+fn keys_of_the_slots_of_other_nodes_are_deleted_at_the_start() {
+    let keys = |lab: &mut Lab| {
+        lab.node(0).keys.insert_string(b"foo", b"");
+        lab.act(0, |node, ctx| node.verify_keys(ctx));
+        lab.node(0).keys.count_in_slot(slot(12_182))
+    };
+    assert_eq!(without_and_with(Rule::ForeignKeysAreDeleted, keys), (1, 0));
+}
+
+/// Returns three masters running `version`, with shard IDs assigned.
+fn masters(version: &str) -> Lab {
+    let mut lab = Lab::formed(3, 0, 3_000);
+    lab.run(300);
+    lab.set_version(Version::named(version).unwrap());
+    (0..3).for_each(|node| lab.node(node).bus.init_shards());
+    lab
+}
+
+#[test]
+fn master_joining_another_shard_is_accepted_despite_old_epoch() {
+    for version in ["redis-8.10", "valkey-8.1", "valkey-9.1"] {
+        let mut lab = masters(version);
+        let master = lab.ids.intern(id(0));
+        let mut ping = lab.message(2, MessageType::Ping);
+        (ping.flags, ping.replica_of) = (Flags::REPLICA, Some(master));
+        (ping.config_epoch, ping.slots) = (Epoch(1), Arc::default());
+        ping.gossip.extensions.shard = Some(master);
+        lab.deliver(1, 2, &ping);
+        let (sender, master) = (lab.peer(1, 2), lab.peer(1, 0));
+        let bus = &lab.node(1).bus;
+        assert!(bus.table.flags(sender).is_replica(), "{version}");
+        assert!(bus.same_shard(sender, master), "{version}");
+    }
+}
+
+#[test]
+fn valkey_logs_slots_moved_between_shards() {
+    for (version, slots, names) in
+        [("valkey-8.1", "Slot 0", ["", ""]), ("valkey-9.1", "Slot range [0, 0]", ["1", "3"])]
+    {
+        let mut lab = masters(version);
+        let mut ping = lab.message(2, MessageType::Ping);
+        let mut claimed = (*ping.slots).clone();
+        claimed.insert(slot(0));
+        (ping.slots, ping.config_epoch) = (Arc::new(claimed), Epoch(9));
+        lab.deliver(1, 2, &ping);
+        let name = |of: &str| match of {
+            "" => "()".to_owned(),
+            machine => format!("(10.0.0.{machine}:7000)"),
+        };
+        let expected = format!(
+            "{slots} is migrated from node {} {} in shard {} to node {} {} in shard {}.",
+            id(0),
+            name(names[0]),
+            id(0).to_shard_id(),
+            id(2),
+            name(names[1]),
+            id(2).to_shard_id(),
+        );
+        assert!(lab.logged(1, &expected), "{expected}: {:#?}", lab.lines.last());
+    }
+}
+
+#[test]
+fn valkey_reset_creates_new_shard() {
+    let mut lab = Lab::formed(1, 1, 3_000);
+    lab.run(4_000);
+    lab.set_version(Version::named("valkey-9.1").unwrap());
+    (0..2).for_each(|node| lab.node(node).bus.init_shards());
+    let shard = |lab: &mut Lab| {
+        let me = lab.peer(1, 1);
+        lab.node(1).bus.shard(me)
+    };
+    let before = shard(&mut lab);
+    lab.ask(1, "CLUSTER RESET");
+    assert!(shard(&mut lab).is_some() && shard(&mut lab) != before);
+    let logged = |start: &str| lab.lines.iter().any(|line| line.text.starts_with(start));
+    assert!(logged("Cluster reset (user request from 'id=") && logged("Moving myself to a new shard "));
+}

@@ -1,0 +1,138 @@
+//! Publishes a node's view of roles, slots and epochs to observers.
+//!
+//! Roles and slots are modified in many places, and one packet can change many of them. Instead of
+//! instrumenting each place, the node diffs its view against the last published one after every
+//! input. No copy is kept unless an observer is attached.
+//!
+//! Every event loop iteration that emits a notice ends with [`Notice::AllTold`].
+
+use std::collections::BTreeMap;
+
+use crate::bus::Bus;
+use crate::config::Config;
+use crate::effect::notice::{NodeRole, Settings};
+use crate::effect::{Ctx, Notice};
+use crate::table::PeerIx;
+use sim_store::id::NodeIx;
+use sim_store::slot::owners::{OwnedRun, Owners};
+
+/// The view as last published to observers.
+#[derive(Debug, Clone, Default)]
+pub struct PublishedView {
+    /// The observer generation that this view was published to. A new observer changes it.
+    audience: u32,
+    /// The change counters of the node table and the slot map at the time of publication.
+    topology: Option<u64>,
+    changes: Option<u64>,
+    roles: BTreeMap<NodeIx, NodeRole>,
+    slots: Owners<NodeIx>,
+    master_link: bool,
+    settings: Option<Settings>,
+    /// True if notices have been emitted since the last [`Notice::AllTold`].
+    batch_open: bool,
+}
+
+impl Bus {
+    /// Returns true if observers are up to date. This is the fast path, since most inputs leave the
+    /// view unchanged.
+    #[inline]
+    pub(crate) fn is_view_published(&self, ctx: &Ctx<'_>, config: &Config, master_link: bool) -> bool {
+        let Some(published) = &self.told else { return false };
+        !ctx.out.has_told
+            && !published.batch_open
+            && published.audience == ctx.out.audience
+            && published.topology == Some(self.table.topology())
+            && published.changes == Some(self.slots.changes())
+            && published.master_link == master_link
+            && published.settings == Some(Settings::from(config))
+    }
+
+    /// Emits a notice for each change since the last call, or the whole view if a new observer has
+    /// attached. `master_link` is true if the replication link is up.
+    #[cold]
+    pub(crate) fn publish_view(&mut self, ctx: &mut Ctx<'_>, config: &Config, master_link: bool) {
+        if self.table.is_empty() {
+            return;
+        }
+        let audience = ctx.out.audience;
+        let previous = self.told.take().filter(|previous| previous.audience == audience);
+        let mut published = previous.unwrap_or_else(|| {
+            self.announce_all(ctx);
+            self.publish_epochs_and_reports(ctx);
+            Box::new(PublishedView { audience, ..PublishedView::default() })
+        });
+        let settings = Settings::from(config);
+        if published.settings.replace(settings) != Some(settings) {
+            ctx.out.view_notice(|| Notice::Settings(settings));
+        }
+        if published.topology != Some(self.table.topology()) {
+            published.topology = Some(self.table.topology());
+            self.publish_roles(ctx, &mut published.roles);
+        }
+        if published.changes != Some(self.slots.changes()) {
+            published.changes = Some(self.slots.changes());
+            self.publish_slots(ctx, &mut published.slots);
+        }
+        if std::mem::replace(&mut published.master_link, master_link) != master_link {
+            ctx.out.view_notice(|| Notice::MasterLink { up: master_link });
+        }
+        published.batch_open |= std::mem::take(&mut ctx.out.has_told);
+        self.told = Some(published);
+    }
+
+    /// Emits [`Notice::AllTold`] if the current batch contains any notices.
+    pub(crate) fn end_notice_batch(&mut self, ctx: &mut Ctx<'_>) {
+        if let Some(published) = &mut self.told
+            && std::mem::take(&mut published.batch_open)
+        {
+            ctx.out.view_notice(|| Notice::AllTold);
+            ctx.out.has_told = false;
+        }
+    }
+
+    fn publish_epochs_and_reports(&self, ctx: &mut Ctx<'_>) {
+        let table = &self.table;
+        ctx.out.view_notice(|| Notice::CurrentEpoch(self.current_epoch));
+        for &ix in table.order() {
+            let (of, epoch) = (table.node(ix), table.peer(ix).config_epoch);
+            ctx.out.view_notice(|| Notice::ConfigEpoch { of, epoch });
+            for report in table.fail_reports(ix) {
+                let by = table.node(report.reporter);
+                ctx.out.view_notice(|| Notice::Reported { about: of, by });
+            }
+        }
+    }
+
+    fn publish_roles(&self, ctx: &mut Ctx<'_>, published: &mut BTreeMap<NodeIx, NodeRole>) {
+        let now = self.table.order().iter().map(|&ix| (self.table.node(ix), self.role(ix)));
+        let now: BTreeMap<NodeIx, NodeRole> = now.collect();
+        for (&of, &role) in now.iter().filter(|(of, role)| published.get(of) != Some(role)) {
+            ctx.out.view_notice(|| Notice::Role { of, role });
+        }
+        *published = now;
+    }
+
+    fn publish_slots(&self, ctx: &mut Ctx<'_>, published: &mut Owners<NodeIx>) {
+        let mut now = Owners::default();
+        for (first, last, owner) in self.slots.runs() {
+            now.assign(first, last, Some(self.table.node(owner)));
+        }
+        for OwnedRun { first, last, owner: (from, to) } in published.changes(&now) {
+            ctx.out.view_notice(|| Notice::Slots { first, last, from, to });
+        }
+        *published = now;
+    }
+
+    /// Returns the role of a peer in this node's view.
+    #[must_use]
+    pub fn role(&self, ix: PeerIx) -> NodeRole {
+        let flags = self.table.flags(ix);
+        if flags.is_replica() {
+            NodeRole::Replica(self.table.peer(ix).replica_of().map(|ix| self.table.node(ix)))
+        } else if flags.is_master() {
+            NodeRole::Master
+        } else {
+            NodeRole::Unknown
+        }
+    }
+}

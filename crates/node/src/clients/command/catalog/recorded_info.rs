@@ -1,0 +1,152 @@
+//! COMMAND INFO replies for Redis 7.0 and later, recorded from real servers.
+//!
+//! Each line of `facts.txt` holds letters for the versions it applies to, a command name, and the
+//! reply fields: arity, flags, key positions, categories, tips and key specs. Lists are in square
+//! brackets. An index-based key spec is written `(flags;first last step limit)`.
+
+use std::iter::Peekable;
+use std::str::Chars;
+
+use sim_store::resp3::Reply;
+use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
+
+const LISTS_NO_SUBCOMMANDS_AS_ARRAY: Since = Since::valkey(9, 0);
+
+/// The letter that marks a release's lines in `facts.txt`.
+const RECORDING: ByRelease<char> = ByRelease(
+    'a',
+    &[
+        (Since::redis(8, 0), 'b'),
+        (Since::redis(8, 4), 'c'),
+        (Since::VALKEY, 'v'),
+        (Since::valkey(9, 0), 'w'),
+    ],
+);
+
+const TABLE: &str = include_str!("facts.txt");
+
+/// Returns the name and unparsed fields of every command and subcommand in `release`.
+fn lines(release: Release) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let letter = RECORDING.get(release);
+    TABLE.lines().filter_map(move |line| {
+        let (versions, rest) = line.split_once(' ')?;
+        rest.split_once(' ').filter(|_| versions.contains(letter))
+    })
+}
+
+/// Returns the command names in `release`. Subcommands are written as `client|list`.
+pub(super) fn names(release: Release) -> impl Iterator<Item = &'static str> {
+    lines(release).map(|(name, _)| name)
+}
+
+/// Returns the COMMAND INFO entry for `name`, or `None` if the release lacks the command.
+pub(super) fn describe(release: Release, name: &str) -> Option<Reply> {
+    let (name, fields) = lines(release).find(|(own, _)| own.eq_ignore_ascii_case(name))?;
+    Some(description(release, name, fields))
+}
+
+/// Returns the COMMAND INFO entry of every command, with subcommands nested under their parent.
+pub(super) fn describe_all(release: Release) -> Vec<Reply> {
+    let commands = lines(release).filter(|(name, _)| !name.contains('|'));
+    commands.map(|(name, fields)| description(release, name, fields)).collect()
+}
+
+fn description(release: Release, name: &str, fields: &str) -> Reply {
+    let mut elements = vec![Reply::bulk(name)];
+    elements.extend(list(&mut fields.chars().peekable(), false));
+    let is_own = |sub: &&str| sub.split_once('|').is_some_and(|(command, _)| command == name);
+    let own = lines(release).filter(|(sub, _)| is_own(sub));
+    let own: Vec<Reply> = own.map(|(sub, fields)| description(release, sub, fields)).collect();
+    let is_set = own.is_empty() && !LISTS_NO_SUBCOMMANDS_AS_ARRAY.is_in(release);
+    elements.push(if is_set { Reply::Set(own) } else { Reply::Array(own) });
+    Reply::Array(elements)
+}
+
+/// Parses list elements up to the closing bracket.
+fn list(text: &mut Peekable<Chars<'_>>, is_nested: bool) -> Vec<Reply> {
+    let mut elements = Vec::new();
+    while let Some(character) = text.next() {
+        match character {
+            ' ' => {}
+            ']' => break,
+            // Top-level lists are sets. Nested lists are key spec maps, except for their `flags`.
+            '[' if is_nested && elements.last() != Some(&Reply::bulk("flags")) => {
+                elements.push(Reply::Map(list(text, true)));
+            }
+            '[' => elements.push(Reply::Set(list(text, true))),
+            '(' => elements.push(index_key_spec(text)),
+            '"' => elements
+                .push(Reply::bulk(text.by_ref().take_while(|c| *c != '"').collect::<String>())),
+            first => {
+                let mut word = String::from(first);
+                while let Some(next) = text.next_if(|c| !matches!(c, ' ' | ']' | ';' | ')')) {
+                    word.push(next);
+                }
+                elements.push(match (word.strip_prefix('+'), word.parse()) {
+                    (Some(status), _) => Reply::Status(status.to_owned()),
+                    (None, Ok(number)) => Reply::Int(number),
+                    (None, Err(_)) => Reply::bulk(word),
+                });
+            }
+        }
+    }
+    elements
+}
+
+/// Parses an index-based key spec such as `(+RO +access;1 0 1 0)`.
+fn index_key_spec(text: &mut Peekable<Chars<'_>>) -> Reply {
+    let mut part = |end: char| text.by_ref().take_while(|c| *c != end).collect::<String>();
+    let (flags, numbers) = (part(';'), part(')'));
+    let flags = list(&mut flags.chars().peekable(), true);
+    let numbers = list(&mut numbers.chars().peekable(), true);
+    let fields = |names: &[&str], values: Vec<Reply>| Reply::map(names.iter().copied().zip(values));
+    let spec = |kind: &str, spec: Reply| fields(&["type", "spec"], vec![Reply::bulk(kind), spec]);
+    let begin = fields(&["index"], numbers[..1].to_vec());
+    let find = fields(&["lastkey", "keystep", "limit"], numbers[1..].to_vec());
+    let found = vec![Reply::Set(flags), spec("index", begin), spec("range", find)];
+    fields(&["flags", "begin_search", "find_keys"], found)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clients::command::table::COMMANDS;
+    use sim_store::rules::Version;
+
+    #[test]
+    fn the_command_table_agrees_with_the_recordings() {
+        let mut differences = Vec::new();
+        // There is no recording for Redis 7.2.
+        let versions =
+            Version::ALL.into_iter().filter(|(name, _)| !["6.2.3", "redis-7.2"].contains(name));
+        for release in versions.map(|(_, version)| version.release()) {
+            let recorded: Vec<&str> = names(release).collect();
+            for spec in &COMMANDS {
+                let subcommands = spec.subcommands.iter();
+                let subcommands = subcommands
+                    .flat_map(|group| group.names.iter().map(|name| (*name, group.since)));
+                for (name, since) in subcommands.chain([(spec.name, spec.since)]) {
+                    // Redis 7 removed these from COMMAND.
+                    let is_removed = ["host:", "post", "stralgo"].contains(&name);
+                    let is_recorded = recorded.iter().any(|known| known.eq_ignore_ascii_case(name));
+                    if is_recorded != (since.is_in(release) && !is_removed) {
+                        differences.push((release, name));
+                    }
+                }
+            }
+        }
+        assert_eq!(differences, []);
+    }
+
+    #[test]
+    fn every_recorded_line_parses() {
+        for version in [(7, 0), (8, 2), (8, 10)] {
+            let release = Release::Redis(version.0, version.1, 0);
+            for command in describe_all(release) {
+                let Reply::Array(fields) = &command else { panic!("{command:?}") };
+                assert_eq!(fields.len(), 10, "{command:?}");
+            }
+        }
+    }
+}

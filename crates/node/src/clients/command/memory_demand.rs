@@ -1,0 +1,189 @@
+//! Estimates the memory and the work that a command needs, before it runs.
+//!
+//! Most commands allocate about as much as their arguments. Commands that copy whole values are listed here. Commands
+//! that expand a number into data, such as SETBIT, reserve their memory themselves.
+
+use crate::Node;
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec, CommandFlags};
+use crate::effect::memory::{MemoryExceeded, MemoryLedger};
+use sim_store::keys::footprint::Footprint;
+use sim_store::keys::value::Value;
+
+impl From<MemoryExceeded> for CommandError {
+    fn from(cause: MemoryExceeded) -> CommandError {
+        CommandError::coded(cause.reply_text())
+    }
+}
+
+/// Returns how many temporary copies a command makes of the values of its keys.
+#[inline]
+fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
+    match spec.name {
+        "get" | "getdel" | "getex" | "getset" | "mget" | "lcs" | "stralgo" | "hgetall"
+        | "hkeys" | "hvals" | "smembers" | "spop" | "srandmember" | "sscan" | "zrangestore"
+        | "geosearchstore" => 1,
+        "dump" | "migrate" | "zdiff" | "zdiffstore" | "zinter" | "zintercard" | "zinterstore"
+        | "zunion" | "zunionstore" => 2,
+        "bitop" | "sdiff" | "sdiffstore" | "sinter" | "sintercard" | "sinterstore" | "sort"
+        | "sort_ro" | "sunion" | "sunionstore" => 3,
+        // The same stream may be listed repeatedly, which multiplies the reply size.
+        "xread" | "xreadgroup" => u64::from(spec.key_positions(args).len() > 1),
+        _ => 0,
+    }
+}
+
+/// Returns the total size of the values of a command's keys. Stops counting once the total exceeds
+/// `enough`.
+fn values_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>], enough: u64) -> u64 {
+    let mut bytes = 0;
+    for at in spec.key_positions(args) {
+        bytes += node.keys.get(&args[at]).map_or(0, Footprint::footprint);
+        if bytes > enough {
+            break;
+        }
+    }
+    bytes
+}
+
+/// Estimates the work of a command that scans data, expressed as bytes copied. This is charged to
+/// the calling script's budget.
+#[cfg(feature = "scripts")]
+pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
+    /// Sorting or merging an element costs this many times more than copying it.
+    const MERGE_FACTOR: u64 = 8;
+    /// The work of decoding the 16,384 registers of a HyperLogLog.
+    const REGISTERS: u64 = 16_384 * 32;
+    use sim_store::keys::footprint::ELEMENT_BYTES;
+    let values = || values_bytes(node, spec, args, u64::from(u32::MAX));
+    match spec.name {
+        "keys" => node.keys.len() as u64 * ELEMENT_BYTES * MERGE_FACTOR,
+        "randomkey" | "scan" => node.keys.len() as u64 * ELEMENT_BYTES / 4,
+        "pfcount" | "pfmerge" => REGISTERS * (args.len() as u64 - 1),
+        "bitcount" | "bitpos" => {
+            let bound = |at: usize| sim_store::text::number::parse(args.get(at)?);
+            let first = if spec.name == "bitcount" { 2 } else { 3 };
+            let range =
+                bound(first).zip(bound(first + 1)).filter(|(from, to)| (*from < 0) == (*to < 0));
+            values().min(range.map_or(u64::MAX, |(from, to)| from.abs_diff(to))) * MERGE_FACTOR
+        }
+        "linsert"
+        | "lpos"
+        | "lrem"
+        | "georadius"
+        | "georadius_ro"
+        | "georadiusbymember"
+        | "georadiusbymember_ro"
+        | "geosearch" => values(),
+        "xread" | "xreadgroup" | "zrangestore" => 0,
+        _ => match copies(spec, args) {
+            0 => 0,
+            1 => values(),
+            copies => values() * copies * MERGE_FACTOR,
+        },
+    }
+}
+
+impl CommandCall<'_, '_> {
+    /// Reserves the memory that the command needs according to its arguments and keys.
+    #[inline]
+    pub(super) fn admit(&mut self) -> Result<(), CommandError> {
+        let (spec, args) = (self.spec, self.args);
+        let mut bytes: u64 = args.iter().map(Footprint::footprint).sum();
+        let monitors = self.node.clients.monitors.len() as u64;
+        if monitors > 0 {
+            // A byte can take four characters in the output of MONITOR.
+            self.check_buffer(4 * bytes * monitors)?;
+        }
+        // No value can be larger than the whole dataset, so the key lookups can usually be skipped.
+        let memory = &self.ctx.out.memory;
+        if memory.used().saturating_mul(3 * args.len() as u64) > memory.available() {
+            let copies = copies(spec, args);
+            if copies > 0 {
+                let enough = self.ctx.out.memory.used() + self.ctx.out.memory.available();
+                self.check_buffer(copies * values_bytes(self.node, spec, args, enough))?;
+            }
+        }
+        if spec.flags.any(CommandFlags::WRITE) {
+            // A write is stored twice: in the keyspace and in the replication stream.
+            bytes = 2 * bytes + self.journaled_bytes();
+            if spec.flags.any(CommandFlags::DENYOOM) {
+                self.reserve(bytes)?;
+                bytes = 0;
+            }
+            self.ctx.out.memory.note_write();
+        } else if spec.flags.any(CommandFlags::ADMIN) && spec.name == "save" {
+            let file =
+                self.node.server.storage.file.as_ref().map_or(0, |file| file.keys.footprint());
+            self.node.reserve_memory(self.ctx, self.node.keys.footprint().saturating_sub(file))?;
+        } else if spec.flags.any(CommandFlags::PUBSUB) && matches!(spec.name, "publish" | "spublish") {
+            let copies =
+                self.node.clients.subscriptions.audience(&args[1]) + self.node.bus.table.len();
+            bytes = bytes.saturating_mul(1 + copies as u64);
+            self.check_buffer(bytes)?;
+        }
+        self.node.charge_memory(self.ctx, bytes);
+        Ok(())
+    }
+
+    /// Returns the size of the strings that the append-only file's journal copies before the command changes them.
+    #[inline]
+    fn journaled_bytes(&self) -> u64 {
+        let keys = &self.node.keys;
+        if !keys.has_journal() {
+            return 0;
+        }
+        let string = |at: usize| match keys.get(&self.args[at]).map(|entry| &entry.value) {
+            Some(Value::String(bytes)) if !keys.is_journaled(&self.args[at]) => bytes.len() as u64,
+            _ => 0,
+        };
+        self.spec.key_positions(self.args).map(string).sum()
+    }
+
+    /// Reserves memory for data that this node and its replicas store.
+    #[inline]
+    pub(super) fn reserve(&mut self, bytes: u64) -> Result<(), CommandError> {
+        if self.is_from_master_link() && bytes <= self.ctx.out.memory.slack() {
+            self.node.charge_memory(self.ctx, bytes);
+            return Ok(());
+        }
+        // Replicas cannot refuse a write, so their copies are reserved here.
+        let copies = 1 + self.node.replication.replicas.len() as u64;
+        Ok(self.node.reserve_memory(self.ctx, bytes.saturating_mul(copies))?)
+    }
+
+    #[inline]
+    fn is_from_master_link(&self) -> bool {
+        self.node.replication.master.is_some() && self.is_from_master()
+    }
+
+    /// Checks that a temporary buffer or a reply fits.
+    #[inline]
+    pub(super) fn check_buffer(&mut self, bytes: u64) -> Result<(), CommandError> {
+        Ok(self.node.check_buffer(self.ctx, bytes)?)
+    }
+
+    /// Runs a decoder of compressed data, which takes a size limit and returns `None` if the result exceeds it.
+    pub(super) fn decode<T>(
+        &mut self,
+        decoder: impl Fn(u64) -> Option<T>,
+    ) -> Result<T, CommandError> {
+        // Decoding may need twice the size of its output.
+        let limit = |memory: &MemoryLedger| (memory.available() / 2).max(memory.slack());
+        let decoded = decoder(limit(&self.ctx.out.memory)).or_else(|| {
+            self.node.recount_memory(self.ctx);
+            decoder(limit(&self.ctx.out.memory))
+        });
+        decoded.ok_or_else(|| self.ctx.out.memory.refuse().into())
+    }
+
+    /// Replaces the reply of a read-only command with an error if it does not fit.
+    #[inline]
+    pub(super) fn check_reply(&mut self, outcome: &mut CommandOutcome) {
+        if let CommandOutcome::Reply(reply) = outcome
+            && self.spec.flags.any(CommandFlags::READONLY)
+            && let Err(error) = self.check_buffer(reply.footprint())
+        {
+            *reply = error.into();
+        }
+    }
+}

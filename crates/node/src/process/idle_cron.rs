@@ -1,0 +1,165 @@
+//! Fast paths for cron runs that have nothing to do, or only need to check peers.
+//!
+//! An idle server runs its cron ten times a second, and most runs only increment a counter. After a
+//! full run, the node records the conditions that the next runs depend on. As long as those hold,
+//! the runs cost almost nothing.
+
+use crate::Node;
+use crate::bus::Bus;
+use crate::effect::{Ctx, Input};
+use crate::table::PeerCounts;
+use crate::wire::packet::MessageType;
+use crate::wire::replication::{ReplMessage, StreamCommand};
+use crate::{CLUSTER_CRON_PERIOD, REPLICATION_CRON_PERIOD, STALL_THRESHOLD};
+use sim_store::resp::Args;
+use sim_store::time::Millis;
+
+/// The conditions under which upcoming cron runs can take a fast path.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct IdleCron {
+    /// The number of the next `serverCron` run in which a periodic task is due.
+    until: u64,
+    /// The table's topology counter at the last full run.
+    topology: u64,
+    /// The pong age at which a peer is due for a ping.
+    ping_interval: Millis,
+    /// The time of the next save point, assuming no further changes.
+    saves_at: Millis,
+    /// True if an input may have changed the keys or blocked clients, so that those need to be
+    /// checked again.
+    needs_recheck: bool,
+}
+
+/// The number of cron runs per second. The replication cron, the random ping and the statistics log
+/// each run at most once in this period.
+const PERIOD: u64 = REPLICATION_CRON_PERIOD.as_millis() / CLUSTER_CRON_PERIOD.as_millis();
+
+/// Returns the number of runs from run `number` to the next multiple of the period.
+const fn runs_before(number: u64) -> u64 {
+    (PERIOD - number % PERIOD) % PERIOD
+}
+
+impl Node {
+    /// Counts a cron run and returns true if nothing is due in it. Otherwise returns false, and the
+    /// caller must deliver a tick.
+    #[inline]
+    pub fn try_skip_cron(&mut self, now: Millis) -> bool {
+        #[cfg(test)]
+        if self.bus.naive {
+            return false;
+        }
+        let table = &self.bus.table;
+        let is_quiet = table.counts() == PeerCounts::default()
+            && table.all_answered_since(now - self.process.quiet.ping_interval)
+            && self.only_peers_are_due(now);
+        if is_quiet {
+            self.process.cached_time = now;
+            self.process.cron_loops += 1;
+            self.bus.skip_cron();
+        }
+        is_quiet
+    }
+
+    /// Returns true if this cron run needs to do nothing except check peers.
+    #[inline]
+    fn only_peers_are_due(&mut self, now: Millis) -> bool {
+        let (quiet, bus) = (self.process.quiet, &self.bus);
+        let is_unchanged = self.process.cron_loops < quiet.until
+            && now - self.process.cached_time <= STALL_THRESHOLD
+            && bus.state_ok
+            && !bus.has_deferred_work()
+            && bus.table.topology() == quiet.topology
+            && bus.table.counts().handshakes == 0;
+        if is_unchanged && quiet.needs_recheck {
+            self.recheck_idle_cron();
+        }
+        is_unchanged
+            && self.process.cron_loops < self.process.quiet.until
+            && now < self.process.quiet.saves_at
+    }
+
+    /// Runs the peers-only fast path if it applies, and returns whether it did.
+    #[inline]
+    pub(crate) fn try_peers_only_cron(&mut self, ctx: &mut Ctx<'_>) -> bool {
+        #[cfg(test)]
+        if self.bus.naive {
+            return false;
+        }
+        let now = ctx.now.millis();
+        if !self.only_peers_are_due(now) {
+            return false;
+        }
+        self.process.cached_time = now;
+        self.with_bus(ctx, Bus::peers_only_cron);
+        self.process.cron_loops += 1;
+        true
+    }
+
+    /// Invalidates the fast path if `input` may create work for the cron. Pings, pongs and link
+    /// events are exempt, because their effects are checked on every run.
+    #[inline]
+    pub(crate) fn invalidate_idle_cron(&mut self, input: &Input<'_>) {
+        let is_heartbeat = |kind| matches!(kind, MessageType::Ping | MessageType::Pong);
+        let quiet = &mut self.process.quiet;
+        match input {
+            Input::Tick | Input::LinkUp(_) | Input::LinkLost(..) | Input::Accepted(_) => {}
+            Input::Packet(_, packet) if is_heartbeat(packet.kind) => {}
+            Input::Command(_, args) if is_simple_key_command(args) => quiet.needs_recheck = true,
+            Input::ReplMessage(_, ReplMessage::Ack(_)) => quiet.needs_recheck = true,
+            Input::ReplMessage(_, ReplMessage::Command(StreamCommand::Write(write)))
+                if is_simple_key_command(write.args()) =>
+            {
+                quiet.needs_recheck = true;
+            }
+            _ => quiet.until = 0,
+        }
+    }
+
+    /// Works out, after a full cron run, how many of the following runs can take a fast path.
+    pub(crate) fn plan_idle_crons(&mut self) {
+        self.process.quiet.until = 0;
+        if self.in_cluster_mode()
+            && self.tick_period() == CLUSTER_CRON_PERIOD
+            && !self.process.terminating
+            && self.is_idle()
+        {
+            let loops = self.process.cron_loops;
+            let runs = runs_before(loops).min(runs_before(self.bus.cron_iteration + 1));
+            self.process.quiet = IdleCron {
+                until: loops + runs,
+                topology: self.bus.table.topology(),
+                ping_interval: Bus::ping_interval(&self.config),
+                saves_at: self.next_save(),
+                needs_recheck: false,
+            };
+        }
+    }
+
+    /// Revalidates the fast path after inputs that can only have changed keys and blocked clients.
+    fn recheck_idle_cron(&mut self) {
+        let is_idle = self.is_idle();
+        let saves_at = self.next_save();
+        let quiet = &mut self.process.quiet;
+        quiet.until = if is_idle { quiet.until } else { 0 };
+        quiet.saves_at = saves_at;
+        quiet.needs_recheck = false;
+    }
+
+    fn is_idle(&mut self) -> bool {
+        !self.bus.manual_failover.in_progress()
+            && self.clients.is_idle()
+            && self.slot_migration.is_idle()
+            && self.is_storage_idle()
+            && (self.bus.is_master() || self.is_idle_replica())
+    }
+
+    fn is_idle_replica(&mut self) -> bool {
+        self.replication.master.is_some() && self.bus.is_idle_replica(&self.config)
+    }
+}
+
+/// Returns true for a few common commands that only read or write one key and never set a TTL. The
+/// list does not need to be complete.
+fn is_simple_key_command(args: &Args) -> bool {
+    matches!(args.first().map(Vec::as_slice), Some(b"INCR" | b"GET" | b"RPUSH" | b"LLEN"))
+}

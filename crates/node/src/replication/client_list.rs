@@ -1,0 +1,68 @@
+//! The `CLIENT LIST` entries for replication links.
+
+use crate::Node;
+use crate::clients::command::client_list::{ClientLine, PeerKind, ephemeral_port, own_address};
+use crate::effect::LinkId;
+use crate::replication::pending_replicas::PendingReplica;
+use crate::replication::downstream::Replica;
+use crate::replication::upstream::Upstream;
+
+impl Node {
+    /// Returns one entry for each replication link.
+    pub(crate) fn replication_lines(&self) -> impl Iterator<Item = ClientLine<'_>> {
+        let replication = &self.replication;
+        let callers =
+            replication.callers.iter().map(|(link, caller)| self.line_of_caller(*link, caller));
+        let replicas = replication.replicas.iter().filter(|replica| !replica.is_client);
+        callers
+            .chain(replicas.map(|replica| self.line_of_replica(replica)))
+            .chain(self.line_of_master())
+    }
+
+    fn line_of_caller(&self, link: LinkId, caller: &PendingReplica) -> ClientLine<'_> {
+        ClientLine {
+            link,
+            kind: PeerKind::Normal,
+            registration: caller.registration,
+            last_seen: caller.registration.since,
+            address: format!("{}:{}", caller.ip, ephemeral_port(link)),
+            local_address: own_address(self),
+            is_blocked: !caller.held_back.is_empty(),
+            queued: None,
+            client: None,
+        }
+    }
+
+    fn line_of_replica(&self, replica: &Replica) -> ClientLine<'_> {
+        ClientLine {
+            link: replica.link,
+            kind: PeerKind::Replica,
+            registration: replica.registration,
+            last_seen: replica.ack_time,
+            address: format!("{}:{}", replica.ip, ephemeral_port(replica.link)),
+            local_address: own_address(self),
+            is_blocked: false,
+            queued: None,
+            client: None,
+        }
+    }
+
+    /// Returns the master's entry. The master counts as a client only once the sync is complete.
+    fn line_of_master(&self) -> Option<ClientLine<'_>> {
+        let Upstream::Connected { link, last_io, .. } = self.replication.upstream else {
+            return None;
+        };
+        let master = self.replication.master?;
+        Some(ClientLine {
+            link,
+            kind: PeerKind::Master,
+            registration: self.replication.master_client,
+            last_seen: last_io,
+            address: format!("{}:{}", master.ip_text(), master.port),
+            local_address: format!("{}:{}", self.process.ip, ephemeral_port(link)),
+            is_blocked: self.replication.incoming.is_held_back(),
+            queued: self.replication.incoming.queued(),
+            client: None,
+        })
+    }
+}

@@ -1,0 +1,93 @@
+//! Connections from prospective replicas. Until PSYNC, their messages are ordinary commands and are
+//! subject to client pauses (§8.5.3).
+
+use std::collections::VecDeque;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use crate::Node;
+use crate::clients::client::Registration;
+use crate::clients::command;
+use crate::effect::{Ctx, LinkEnd, LinkId};
+use crate::replication::Replication;
+use crate::wire::replication::ReplMessage;
+
+/// A connection from a prospective replica that has not sent PSYNC yet.
+#[derive(Debug, Clone)]
+pub struct PendingReplica {
+    pub ip: IpAddr,
+    /// The address from `REPLCONF ip-address`, if any.
+    pub announced: Option<Arc<str>>,
+    /// The port from `REPLCONF listening-port`, or 0 until it arrives.
+    pub port: u16,
+    /// True after a successful `AUTH`.
+    pub has_logged_in: bool,
+    /// The connection's `CLIENT LIST` entry.
+    pub registration: Registration,
+    /// Messages queued behind a client pause.
+    pub held_back: VecDeque<ReplMessage>,
+}
+
+impl PendingReplica {
+    pub(super) fn new(ip: IpAddr, registration: Registration) -> PendingReplica {
+        PendingReplica {
+            ip,
+            announced: None,
+            port: 0,
+            has_logged_in: false,
+            registration,
+            held_back: VecDeque::new(),
+        }
+    }
+}
+
+impl Replication {
+    /// Registers a new connection from a prospective replica.
+    pub(crate) fn add_pending_replica(&mut self, end: LinkEnd, registration: Registration) {
+        self.callers.insert(end.id, PendingReplica::new(end.remote_ip, registration));
+    }
+}
+
+impl Node {
+    /// Handles a message from a connected or prospective replica.
+    pub(crate) fn replica_message(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        message: ReplMessage,
+    ) {
+        if let Some(caller) = self.replication.callers.get_mut(&link) {
+            let waits = !caller.held_back.is_empty();
+            caller.held_back.push_back(message);
+            if !waits {
+                self.process_pending_replica(ctx, link);
+            }
+        } else {
+            self.answer_replica(ctx, link, message);
+        }
+    }
+
+    /// Processes a prospective replica's queued messages until one is blocked by a pause.
+    pub(super) fn process_pending_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        while let Some(caller) = self.replication.callers.get_mut(&link)
+            && let Some(message) = caller.held_back.pop_front()
+        {
+            if let Some(name) = message.command() {
+                caller.registration.last_command = name;
+                // The `LOADING` check takes precedence over a pause.
+                if !self.is_loading() && self.is_paused_for(link, command::known(name).flags) {
+                    self.requeue_paused(link, message);
+                    return;
+                }
+            }
+            self.answer_replica(ctx, link, message);
+        }
+    }
+
+    fn requeue_paused(&mut self, link: LinkId, message: ReplMessage) {
+        if let Some(caller) = self.replication.callers.get_mut(&link) {
+            caller.held_back.push_front(message);
+            self.clients.waiting.push(link);
+        }
+    }
+}

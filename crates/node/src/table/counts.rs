@@ -1,0 +1,266 @@
+//! Setters for the table that keep its derived state up to date: the [`PeerCounts`] and the healthy and
+//! eligible bits.
+
+use std::sync::Arc;
+
+use crate::table::peer::FailReport;
+use crate::table::{PeerIx, Table, whole_seconds};
+use crate::wire::flags::Flags;
+use crate::wire::link::LinkId;
+use sim_store::slot::SlotSet;
+use sim_store::time::Millis;
+
+/// Counts of the nodes that need the cron's attention.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct PeerCounts {
+    /// The number of nodes that need an outbound link (§3.1).
+    pub unlinked: u32,
+    /// The number of nodes in handshake.
+    pub handshakes: u32,
+    /// The number of PFAIL nodes with a known address (§7.2).
+    pub pfail: u32,
+}
+
+/// The cron never connects to nodes with any of these flags (§3.1).
+const HIDDEN: Flags = Flags(Flags::MYSELF.0 | Flags::NOADDR.0);
+
+impl PeerCounts {
+    pub(super) fn of(flags: Flags, linked: bool) -> PeerCounts {
+        let hidden = flags.any(HIDDEN);
+        PeerCounts {
+            unlinked: u32::from(!hidden && !linked),
+            handshakes: u32::from(flags.any(Flags::HANDSHAKE)),
+            pfail: u32::from(!hidden && flags.any(Flags::PFAIL)),
+        }
+    }
+
+    pub(super) fn replace(&mut self, old: PeerCounts, new: PeerCounts) {
+        self.unlinked = self.unlinked - old.unlinked + new.unlinked;
+        self.handshakes = self.handshakes - old.handshakes + new.handshakes;
+        self.pfail = self.pfail - old.pfail + new.pfail;
+    }
+}
+
+impl Table {
+    /// Returns the counts of nodes that need the cron's attention.
+    #[must_use]
+    #[inline]
+    pub fn counts(&self) -> PeerCounts {
+        self.census
+    }
+
+    pub fn set_flags(&mut self, ix: PeerIx, flags: Flags) {
+        self.change_flags(ix, self.flags(ix) | flags);
+    }
+
+    pub fn clear_flags(&mut self, ix: PeerIx, flags: Flags) {
+        self.change_flags(ix, self.flags(ix).without(flags));
+    }
+
+    /// Sets or clears the outbound link to a node.
+    pub fn set_link(&mut self, ix: PeerIx, link: Option<LinkId>) {
+        let before = self.link(ix);
+        self.peer_mut(ix).set_link(link);
+        if !self.flags(ix).any(HIDDEN) {
+            let unlinked = &mut self.census.unlinked;
+            *unlinked = *unlinked - u32::from(before.is_none()) + u32::from(link.is_none());
+        }
+        self.vitals.set_eligible(ix, self.compute_eligible(ix));
+    }
+
+    /// Initialises a node's link and last pong time as they would be in a long-running cluster.
+    pub(crate) fn init_steady_state(&mut self, ix: PeerIx, link: Option<LinkId>, answered: Millis) {
+        self.set_link(ix, link);
+        self.set_pong_received(ix, answered);
+        self.peer_mut(ix).data_received = answered;
+    }
+
+    /// Returns the first position in iteration order, starting at `from`, whose node needs an
+    /// outbound link (§3.1).
+    #[must_use]
+    #[inline(always)]
+    pub fn next_unlinked(&self, from: usize) -> Option<usize> {
+        let unlinked = |&ix: &PeerIx| self.link(ix).is_none() && !self.flags(ix).any(HIDDEN);
+        self.order()[from..].iter().position(unlinked).map(|at| from + at)
+    }
+
+    pub(super) fn put_flags(&mut self, ix: PeerIx, flags: Flags) {
+        let usual = !self.shares_names || self.names.first_flags(ix) == Some(flags);
+        self.vitals.set_flags(ix, flags, usual);
+    }
+
+    fn change_flags(&mut self, ix: PeerIx, flags: Flags) {
+        let (before, linked) = (self.flags(ix), self.link(ix).is_some());
+        self.put_flags(ix, flags);
+        self.census.replace(PeerCounts::of(before, linked), PeerCounts::of(flags, linked));
+        self.topology += u64::from(before != flags);
+        self.vitals.set_status(ix, self.compute_eligible(ix), self.compute_healthy(ix));
+    }
+
+    /// Returns true if a node can be included in gossip (§4.4).
+    #[inline]
+    pub(crate) fn is_eligible(&self, ix: PeerIx) -> bool {
+        self.vitals.is_eligible(ix)
+    }
+
+    /// Computes whether a node can be included in gossip, bypassing the cached bit.
+    #[inline]
+    fn compute_eligible(&self, ix: PeerIx) -> bool {
+        let unfit = Flags::MYSELF | Flags::PFAIL | Flags::HANDSHAKE | Flags::NOADDR;
+        let worth_it = self.link(ix).is_some() || self.peer(ix).slot_count > 0;
+        worth_it && !self.flags(ix).any(unfit)
+    }
+
+    /// Computes the value that [`Table::is_healthy`] caches.
+    #[inline]
+    fn compute_healthy(&self, ix: PeerIx) -> bool {
+        self.ping_sent(ix).is_never() && !self.is_reported(ix) && !self.flags(ix).is_failing()
+    }
+
+    #[inline]
+    pub(super) fn refresh_healthy(&mut self, ix: PeerIx) {
+        self.vitals.set_healthy(ix, self.compute_healthy(ix));
+    }
+
+    /// Sets the time of the pending ping, or clears it with `Millis::NEVER`.
+    #[inline]
+    pub fn set_ping_sent(&mut self, ix: PeerIx, time: Millis) {
+        self.peer_mut(ix).ping_sent = time;
+        self.refresh_healthy(ix);
+    }
+
+    /// Records a pong received directly from a node.
+    #[inline]
+    pub fn set_pong_received(&mut self, ix: PeerIx, time: Millis) {
+        self.peer_mut(ix).answered = time;
+        self.vitals.set_pong(ix, whole_seconds(time));
+    }
+
+    /// Advances a node's pong time to a value from gossip, if that is later (§5.9.2).
+    #[inline]
+    pub fn advance_pong(&mut self, ix: PeerIx, seconds: u32) {
+        self.vitals.advance_pong(ix, seconds);
+    }
+
+    /// Returns true if a node has any failure reports, including expired ones that have not been
+    /// purged yet (§6.4).
+    #[must_use]
+    #[inline]
+    pub fn is_reported(&self, ix: PeerIx) -> bool {
+        self.peer(ix).is_reported()
+    }
+
+    /// Returns the failure reports about a node in order of arrival, including expired ones that
+    /// have not been purged yet (§6.4).
+    #[must_use]
+    pub fn fail_reports(&self, ix: PeerIx) -> &[FailReport] {
+        &self.history(ix).fail_reports
+    }
+
+    /// Modifies the failure reports about a node.
+    pub fn change_reports<T>(
+        &mut self,
+        ix: PeerIx,
+        change: impl FnOnce(&mut Vec<FailReport>) -> T,
+    ) -> T {
+        let mut reports = match self.fail_reports(ix) {
+            [] => Vec::new(),
+            _ => std::mem::take(&mut self.history_mut(ix).fail_reports),
+        };
+        let result = change(&mut reports);
+        self.peer_mut(ix).set_reported(!reports.is_empty());
+        if !reports.is_empty() {
+            self.history_mut(ix).fail_reports = reports;
+        }
+        self.refresh_healthy(ix);
+        result
+    }
+
+    /// Sets a node's slots and their count.
+    pub fn set_slots(&mut self, ix: PeerIx, slots: Arc<SlotSet>, count: u16) {
+        self.peer_mut(ix).slots = slots;
+        self.set_slot_count(ix, count);
+    }
+
+    /// Sets the number of slots that a node owns.
+    pub fn set_slot_count(&mut self, ix: PeerIx, count: u16) {
+        let old = std::mem::replace(&mut self.peer_mut(ix).slot_count, count);
+        if (old == 0) != (count == 0) {
+            self.topology += 1;
+            self.vitals.set_eligible(ix, self.compute_eligible(ix));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::table::tests::filled;
+
+    #[test]
+    fn counts_follow_flags_and_links() {
+        let (mut table, _, peers) = filled(3, 1);
+        assert_eq!(table.counts(), PeerCounts { unlinked: 3, handshakes: 0, pfail: 0 });
+        table.set_flags(peers[0], Flags::MYSELF);
+        table.set_link(peers[1], Some(LinkId(4)));
+        table.set_flags(peers[1], Flags::PFAIL | Flags::HANDSHAKE);
+        assert_eq!(table.counts(), PeerCounts { unlinked: 1, handshakes: 1, pfail: 1 });
+        table.set_flags(peers[1], Flags::NOADDR);
+        table.set_link(peers[1], None);
+        assert_eq!(table.counts(), PeerCounts { unlinked: 1, handshakes: 1, pfail: 0 });
+        table.remove(peers[2]);
+        table.clear_flags(peers[1], Flags::NOADDR | Flags::HANDSHAKE);
+        assert_eq!(table.counts(), PeerCounts { unlinked: 1, handshakes: 0, pfail: 1 });
+    }
+
+    #[test]
+    fn gossip_overrides_pong_only_with_later_second_5_9_2() {
+        let (mut table, _, peers) = filled(1, 1);
+        table.set_pong_received(peers[0], Millis(7_654));
+        table.advance_pong(peers[0], 7);
+        assert_eq!(table.pong_received(peers[0]), Millis(7_654));
+        table.advance_pong(peers[0], 8);
+        assert_eq!(table.pong_received(peers[0]), Millis(8_000));
+        table.set_pong_received(peers[0], Millis(7_700));
+        assert_eq!(table.pong_received(peers[0]), Millis(7_700), "a direct pong should override gossip");
+    }
+
+    #[test]
+    fn pinged_reported_or_failing_node_is_not_healthy() {
+        let (mut table, _, peers) = filled(1, 1);
+        let ix = peers[0];
+        assert!(table.is_healthy(ix));
+        table.set_ping_sent(ix, Millis(5));
+        assert!(!table.is_healthy(ix));
+        table.set_ping_sent(ix, Millis::NEVER);
+        table.set_flags(ix, Flags::FAIL);
+        assert!(!table.is_healthy(ix));
+        table.clear_flags(ix, Flags::FAIL);
+        table.change_reports(ix, |all| all.push(FailReport { reporter: ix, time: Millis(1) }));
+        assert!(!table.is_healthy(ix));
+        table.change_reports(ix, Vec::clear);
+        assert!(table.is_healthy(ix));
+    }
+
+    #[test]
+    fn gossip_eligibility_needs_link_or_slots_4_4() {
+        let (mut table, _, peers) = filled(1, 1);
+        let ix = peers[0];
+        assert!(!table.vitals.is_eligible(ix));
+        table.set_link(ix, Some(LinkId(2)));
+        assert!(table.vitals.is_eligible(ix));
+        table.set_link(ix, None);
+        table.set_slot_count(ix, 1);
+        assert!(table.vitals.is_eligible(ix));
+        table.set_slot_count(ix, 0);
+        assert!(!table.vitals.is_eligible(ix));
+        table.set_link(ix, Some(LinkId(2)));
+        for flag in [Flags::MYSELF, Flags::PFAIL, Flags::HANDSHAKE, Flags::NOADDR] {
+            table.set_flags(ix, flag);
+            assert!(!table.vitals.is_eligible(ix));
+            table.clear_flags(ix, flag);
+        }
+        table.set_flags(ix, Flags::FAIL);
+        assert!(table.vitals.is_eligible(ix), "FAIL nodes should be eligible");
+    }
+}

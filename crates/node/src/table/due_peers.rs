@@ -1,0 +1,51 @@
+//! Finds the peers that the cron has to check, without scanning every record (§7.4).
+
+use crate::table::hot_state::RUN;
+use crate::table::{PeerIx, Table, whole_seconds};
+use sim_store::time::Millis;
+
+impl Table {
+    /// Collects, in iteration order, the peers whose last pong may be at or before `moment`, plus
+    /// all slow-path peers.
+    #[inline]
+    pub fn silent_since(&mut self, moment: Millis, silent: &mut Vec<PeerIx>) {
+        let second = whole_seconds(moment);
+        if self.vitals.none_before(second) {
+            silent.clear();
+            silent.extend_from_slice(self.vitals.slow());
+        } else if self.len() <= RUN {
+            // For a small table, an ordered scan is cheaper than sorting the results.
+            let latest = self.vitals.max_offset(second);
+            let all = self.order.sequence().iter().copied();
+            silent.clear();
+            silent.extend(all.filter(|&ix| self.vitals.is_silent(ix, latest)));
+            return;
+        } else {
+            self.vitals.silent_since(second, silent);
+        }
+        if silent.len() > 1 {
+            silent.sort_unstable_by_key(|&ix| self.order.rank(ix));
+        }
+    }
+
+    /// Returns true if every other peer is on the fast path and has replied since `moment`. The
+    /// check is conservative and may return false even then.
+    #[inline]
+    pub(crate) fn all_answered_since(&self, moment: Millis) -> bool {
+        self.all_peers_on_fast_path() && self.vitals.none_before(whole_seconds(moment))
+    }
+
+    /// Returns true if the only slow-path node is `myself`.
+    #[inline]
+    pub(crate) fn all_peers_on_fast_path(&self) -> bool {
+        self.vitals.slow().len() <= 1
+    }
+
+    /// Recomputes the lower bound on pong times once `moment` has caught up with it.
+    #[inline]
+    pub(crate) fn refresh_earliest_pong(&mut self, moment: Millis) {
+        if self.all_peers_on_fast_path() && !self.vitals.none_before(whole_seconds(moment)) {
+            self.vitals.recompute_earliest();
+        }
+    }
+}

@@ -1,0 +1,359 @@
+//! The per-peer state that gossip and the cron scan, stored in compact parallel arrays.
+//!
+//! In a 1,000-node cluster, every packet describes 100 peers and every node checks all its peers
+//! ten times a second. Simulation speed therefore depends on keeping this state small and scanning
+//! it sequentially.
+//!
+//! Almost all peers are on the fast path: gossip can only advance their pong time, and the cron
+//! only has to ping them. These are processed in bulk. The remaining peers are kept in a list and
+//! processed one at a time.
+
+use std::collections::BTreeMap;
+
+use crate::table::PeerIx;
+use crate::table::probabilities::{Probability, Probabilities};
+use crate::table::peer_bits::{BUCKET_MAX, HEALTHY, ELIGIBLE, SLOW_PATH, FAST_PATH_BITS, PeerBits, INITIAL_FLAGS};
+use crate::wire::flags::Flags;
+use crate::wire::section::{CompactGossip, Gossip, NEVER_SEEN};
+
+/// The granularity of the base time for pong offsets. When an offset overflows a byte, the base
+/// moves to the second most recent multiple of this value, so nodes with similar clocks almost
+/// always share a base.
+const BASE_STEP: u32 = 128;
+
+/// The hot state of all peers in a table.
+#[derive(Debug, Clone, Default)]
+pub(super) struct HotState {
+    traits: Vec<PeerBits>,
+    /// Each peer's last pong, in seconds after `base`. A value up to [`NEVER_SEEN`] means that the
+    /// pong is older than the base or never happened.
+    pong_offsets: Vec<u8>,
+    /// The Unix time, in seconds, that pong offsets are relative to.
+    base: u32,
+    flags: Vec<Flags>,
+    /// Pong times from before `base`, in seconds. This is almost always empty.
+    old: BTreeMap<PeerIx, u32>,
+    /// The slow-path peers. A peer that was added only because of an old pong may still be listed
+    /// after a newer one.
+    slow: Vec<PeerIx>,
+    /// Each slow-path peer's position in the slow-path list.
+    slow_positions: Vec<u16>,
+    /// A lower bound on the pong times of all fast-path peers, in seconds.
+    earliest: u32,
+    /// Scratch space for the pong offsets that a bulk operation has to restore.
+    saved_offsets: Vec<u8>,
+    /// The probability of each fast-path peer being selected in the bulk pass.
+    chances: Probabilities,
+}
+
+impl HotState {
+    /// Resets a peer's state, growing the arrays if the index is new.
+    pub(super) fn reset(&mut self, ix: PeerIx) {
+        let at = ix.index();
+        if at == self.traits.len() {
+            self.traits.push(PeerBits::default());
+            self.pong_offsets.push(0);
+            self.flags.push(Flags::NONE);
+            self.slow_positions.push(0);
+            self.chances.push();
+            // Reserve now, so that moving a peer to the slow path never allocates.
+            let peers = self.traits.len();
+            self.slow.reserve(peers - self.slow.len());
+            self.saved_offsets.reserve(peers - self.saved_offsets.len());
+        }
+        self.pong_offsets[at] = 0;
+        self.old.remove(&ix);
+        self.change(ix, |own| own.set(FAST_PATH_BITS, false));
+    }
+
+    /// Returns the Unix time that pong offsets are relative to.
+    #[inline]
+    pub(super) fn base(&self) -> u32 {
+        self.base
+    }
+
+    /// Modifies a peer's bits and moves it between the fast and slow paths as needed.
+    #[inline(always)]
+    fn change(&mut self, ix: PeerIx, change: impl FnOnce(&mut PeerBits)) {
+        let at = ix.index();
+        let own = &mut self.traits[at];
+        let before = *own;
+        change(own);
+        let settled = own.has_fast_path_bits();
+        if before.has(SLOW_PATH) && own.bucket_len() > 0 && !settled {
+            return;
+        }
+        let has_valid_offset = self.pong_offsets[at] > NEVER_SEEN || !self.old.contains_key(&ix);
+        own.set(SLOW_PATH, own.bucket_len() > 0 && !(settled && has_valid_offset));
+        let after = *own;
+        if before.is_fast_path() != after.is_fast_path() {
+            self.chances.set(ix, after.is_fast_path().then_some(after.bucket_len()));
+            self.earliest = self.earliest.min(self.pong_secs(ix));
+        }
+        if before.has(SLOW_PATH) != after.has(SLOW_PATH) {
+            self.set_slow(ix, after.has(SLOW_PATH));
+        }
+    }
+
+    /// Adds a peer to the slow-path list or removes it.
+    fn set_slow(&mut self, ix: PeerIx, is_slow: bool) {
+        if is_slow {
+            self.slow_positions[ix.index()] = self.slow.len() as u16;
+            self.slow.push(ix);
+            return;
+        }
+        let position = self.slow_positions[ix.index()];
+        self.slow.swap_remove(usize::from(position));
+        if let Some(moved) = self.slow.get(usize::from(position)) {
+            self.slow_positions[moved.index()] = position;
+        }
+    }
+
+    #[inline]
+    pub(super) fn flags(&self, ix: PeerIx) -> Flags {
+        self.flags[ix.index()]
+    }
+
+    /// Sets a peer's flags. `is_initial` is false if they differ from those that compact gossip implies.
+    pub(super) fn set_flags(&mut self, ix: PeerIx, flags: Flags, is_initial: bool) {
+        self.flags[ix.index()] = flags;
+        self.change(ix, |own| own.set(INITIAL_FLAGS, is_initial));
+    }
+
+    #[inline]
+    pub(super) fn is_healthy(&self, ix: PeerIx) -> bool {
+        self.traits[ix.index()].has(HEALTHY)
+    }
+
+    #[inline]
+    pub(super) fn set_healthy(&mut self, ix: PeerIx, healthy: bool) {
+        self.change(ix, |own| own.set(HEALTHY, healthy));
+    }
+
+    #[inline]
+    pub(super) fn is_eligible(&self, ix: PeerIx) -> bool {
+        self.traits[ix.index()].has(ELIGIBLE)
+    }
+
+    /// Sets a peer's eligible and healthy bits together.
+    #[inline]
+    pub(super) fn set_status(&mut self, ix: PeerIx, eligible: bool, healthy: bool) {
+        self.change(ix, |own| {
+            own.set(ELIGIBLE, eligible);
+            own.set(HEALTHY, healthy);
+        });
+    }
+
+    #[inline]
+    pub(super) fn set_eligible(&mut self, ix: PeerIx, eligible: bool) {
+        self.change(ix, |own| own.set(ELIGIBLE, eligible));
+    }
+
+    /// Sets a peer's bucket length, where 0 means that it is not in the table. The length saturates
+    /// at 15, which does not happen in practice with a load factor of at most 1.
+    pub(super) fn set_bucket_len(&mut self, ix: PeerIx, bucket_len: usize) {
+        debug_assert!(bucket_len <= usize::from(BUCKET_MAX), "the hash chain is too long");
+        let bucket_len = u8::try_from(bucket_len).unwrap_or(BUCKET_MAX).min(BUCKET_MAX);
+        self.chances.invalidate();
+        self.change(ix, |own| own.set_bucket_len(bucket_len));
+    }
+
+    /// Returns the time of a peer's last pong in whole seconds.
+    #[inline]
+    pub(super) fn pong_secs(&self, ix: PeerIx) -> u32 {
+        match self.pong_offsets[ix.index()] {
+            0..=NEVER_SEEN => self.old.get(&ix).copied().unwrap_or(0),
+            pulse => self.base + u32::from(pulse),
+        }
+    }
+
+    /// Converts a Unix time to a pong offset, or returns `None` if it is out of range.
+    #[inline]
+    fn after_base(&self, seconds: u32) -> Option<u8> {
+        u8::try_from(seconds.wrapping_sub(self.base)).ok().filter(|&pulse| pulse > NEVER_SEEN)
+    }
+
+    pub(super) fn set_pong(&mut self, ix: PeerIx, seconds: u32) {
+        if seconds > self.base.saturating_add(u32::from(u8::MAX)) {
+            self.move_base((seconds & !(BASE_STEP - 1)).saturating_sub(BASE_STEP));
+        }
+        self.store_pong(ix, seconds);
+    }
+
+    fn store_pong(&mut self, ix: PeerIx, seconds: u32) {
+        let pulse = self.after_base(seconds);
+        self.earliest = self.earliest.min(seconds);
+        self.pong_offsets[ix.index()] = pulse.unwrap_or(0);
+        if pulse.is_none() && seconds > 0 {
+            self.old.insert(ix, seconds);
+        } else if !self.old.is_empty() {
+            self.old.remove(&ix);
+        }
+        self.change(ix, |_| {});
+    }
+
+    /// Advances a peer's pong time. Earlier times are ignored.
+    #[inline]
+    pub(super) fn advance_pong(&mut self, ix: PeerIx, seconds: u32) {
+        if let Some(pulse) = self.after_base(seconds) {
+            let own = &mut self.pong_offsets[ix.index()];
+            *own = pulse.max(*own);
+        } else if seconds > self.pong_secs(ix) {
+            self.set_pong(ix, seconds);
+        }
+    }
+
+    #[cold]
+    fn move_base(&mut self, base: u32) {
+        let before = std::mem::replace(&mut self.base, base);
+        for at in 0..self.pong_offsets.len() {
+            let seconds = match self.pong_offsets[at] {
+                0..=NEVER_SEEN => self.old.get(&PeerIx(at as u16)).copied().unwrap_or(0),
+                pulse => before + u32::from(pulse),
+            };
+            self.store_pong(PeerIx(at as u16), seconds);
+        }
+    }
+
+    /// Returns the bits and pong offsets of all peers, for sampling.
+    #[inline]
+    pub(super) fn sampling_arrays(&self) -> (&[PeerBits], &[u8]) {
+        (&self.traits, &self.pong_offsets)
+    }
+
+    #[inline]
+    pub(super) fn all_flags(&self) -> &[Flags] {
+        &self.flags
+    }
+
+    /// Returns a peer's pong offset, or `None` if it is on the slow path.
+    #[inline]
+    pub(super) fn fast_path_offset(&self, ix: PeerIx) -> Option<u8> {
+        self.traits[ix.index()].is_fast_path().then(|| self.pong_offsets[ix.index()])
+    }
+
+    /// Computes the selection probabilities for a sample of `wanted` peers, unless they are cached.
+    #[inline]
+    pub(super) fn prepare_probabilities(&mut self, wanted: usize) {
+        if !self.chances.are_for(wanted) {
+            self.chances.recompute(wanted, &self.traits);
+        }
+    }
+
+    /// Returns the selection probability of each peer. Slow-path peers have zero.
+    #[inline]
+    pub(super) fn chances(&self) -> &[Probability] {
+        self.chances.all()
+    }
+
+    /// Iterates over the slow-path peers and their selection probabilities.
+    #[inline]
+    pub(super) fn slow_probabilities(&self) -> impl Iterator<Item = (PeerIx, Probability)> + '_ {
+        self.slow
+            .iter()
+            .map(|&ix| (ix, self.chances.of_bucket_len(self.traits[ix.index()].bucket_len())))
+    }
+
+    /// Returns the highest pong offset that corresponds to `second` or earlier.
+    #[inline]
+    pub(super) fn max_offset(&self, second: u32) -> u8 {
+        second.saturating_sub(self.base).clamp(u32::from(NEVER_SEEN), 255) as u8
+    }
+
+    /// Returns the slow-path peers.
+    #[inline]
+    pub(super) fn slow(&self) -> &[PeerIx] {
+        &self.slow
+    }
+
+    /// Returns true if all fast-path peers are known to have replied after `second`.
+    #[inline]
+    pub(super) fn none_before(&self, second: u32) -> bool {
+        second < self.earliest
+    }
+
+    /// Recomputes the oldest pong time among fast-path peers. It stays valid as a lower bound,
+    /// because pong times only advance.
+    pub(super) fn recompute_earliest(&mut self) {
+        self.saved_offsets.clear();
+        for &ix in &self.slow {
+            self.saved_offsets.push(std::mem::replace(&mut self.pong_offsets[ix.index()], u8::MAX));
+        }
+        let earliest = self.pong_offsets.iter().fold(u8::MAX, |earliest, &pulse| earliest.min(pulse));
+        for (&ix, &kept) in self.slow.iter().zip(&self.saved_offsets) {
+            self.pong_offsets[ix.index()] = kept;
+        }
+        self.earliest = match earliest {
+            0..=NEVER_SEEN => 0,
+            pulse => self.base + u32::from(pulse),
+        };
+    }
+
+    /// Returns true if [`silent_since`](Vitals::silent_since) would include this peer.
+    #[inline]
+    pub(super) fn is_silent(&self, ix: PeerIx, latest: u8) -> bool {
+        self.pong_offsets[ix.index()] <= latest || self.traits[ix.index()].has(SLOW_PATH)
+    }
+
+    /// Collects the slow-path peers and the peers whose last pong was at or before `second`.
+    #[inline]
+    pub(super) fn silent_since(&mut self, second: u32, silent: &mut Vec<PeerIx>) {
+        silent.clear();
+        silent.extend_from_slice(&self.slow);
+        let limit = self.max_offset(second);
+        for (run, pulses) in self.pong_offsets.chunks(RUN).enumerate() {
+            if pulses.iter().fold(u8::MAX, |earliest, &pulse| earliest.min(pulse)) > limit {
+                continue;
+            }
+            let places = (run * RUN..).map(|at| PeerIx(at as u16)).zip(pulses);
+            let early = places.filter(|(_, pulse)| **pulse <= limit).map(|(ix, _)| ix);
+            silent.extend(early.filter(|ix| self.traits[ix.index()].is_fast_path()));
+        }
+    }
+
+    /// Merges entries about healthy peers, stopping at the first one that needs the slow path.
+    /// Returns the number merged. Pong times after `limit` are ignored.
+    #[inline]
+    pub(super) fn merge(&mut self, by_node: &[u16], gossip: &[Gossip], limit: u32) -> usize {
+        for (merged, entry) in gossip.iter().enumerate() {
+            let Some(&at) = by_node.get(entry.node.0 as usize) else { return merged };
+            let Some(pulse) = self.after_base(entry.pong_received) else { return merged };
+            let is_healthy = self.traits.get(usize::from(at)).is_some_and(|own| own.has(HEALTHY));
+            if !is_healthy || entry.flags.is_failing() {
+                return merged;
+            }
+            let own = &mut self.pong_offsets[usize::from(at)];
+            *own = if entry.pong_received <= limit { pulse.max(*own) } else { *own };
+        }
+        gossip.len()
+    }
+
+    /// Merges compact gossip that uses this table's indices. Entries that need the slow path are
+    /// appended to `rest`. Pong times after `limit` are ignored.
+    #[inline]
+    pub(super) fn merge_compact(&mut self, compact: &CompactGossip, limit: u32, rest: &mut Vec<Gossip>) {
+        if compact.base != self.base || compact.base + u32::from(compact.newest) > limit {
+            rest.extend(compact.iter());
+            return;
+        }
+        self.saved_offsets.clear();
+        for &ix in &self.slow {
+            self.saved_offsets.push(self.pong_offsets[ix.index()]);
+        }
+        for (own, received) in self.pong_offsets.iter_mut().zip(&compact.pong_offsets) {
+            *own = (*received).max(*own);
+        }
+        for (&ix, &kept) in self.slow.iter().zip(&self.saved_offsets) {
+            if !self.traits[ix.index()].has(HEALTHY) {
+                self.pong_offsets[ix.index()] = kept;
+                rest.extend(compact.entry(ix));
+            }
+        }
+    }
+}
+
+/// The number of pong offsets scanned per chunk.
+pub(super) const RUN: usize = 64;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,199 @@
+//! Tests for the compact per-peer state.
+
+use super::*;
+use crate::wire::names::Names;
+use crate::wire::section::ABSENT;
+use proptest::prelude::*;
+use sim_store::id::{EndpointIx, NodeIx};
+
+fn begin(vitals: &mut HotState, ix: PeerIx) {
+    vitals.reset(ix);
+    vitals.set_flags(ix, Flags::MASTER, true);
+}
+
+proptest! {
+    #[test]
+    fn pong_times_survive_base_changes(
+        steps in prop::collection::vec((0..3_u16, prop_oneof![
+            0..100_000_u32,
+            1_700_000_000..1_700_100_000_u32,
+            any::<u32>(),
+        ], any::<bool>()), 1..60),
+    ) {
+        let (mut vitals, mut model) = (HotState::default(), [0_u32; 3]);
+        (0..3).for_each(|at| begin(&mut vitals, PeerIx(at)));
+        for (at, seconds, advance) in steps {
+            let ix = PeerIx(at);
+            if advance {
+                vitals.advance_pong(ix, seconds);
+                model[ix.index()] = model[ix.index()].max(seconds);
+            } else {
+                vitals.set_pong(ix, seconds);
+                model[ix.index()] = seconds;
+            }
+            for at in 0..3 {
+                prop_assert_eq!(vitals.pong_secs(PeerIx(at)), model[PeerIx(at).index()]);
+                prop_assert_eq!(vitals.flags(PeerIx(at)), Flags::MASTER);
+            }
+        }
+    }
+}
+
+#[test]
+fn pong_times_near_the_base_are_exact() {
+    let mut vitals = HotState::default();
+    (0..2).for_each(|at| begin(&mut vitals, PeerIx(at)));
+    vitals.set_pong(PeerIx(0), 100_000);
+    let base = vitals.base;
+    vitals.advance_pong(PeerIx(1), base - 1);
+    vitals.advance_pong(PeerIx(1), base);
+    assert_eq!(vitals.pong_secs(PeerIx(1)), base);
+    vitals.advance_pong(PeerIx(1), base + 1);
+    assert_eq!(vitals.pong_secs(PeerIx(1)), base + 1);
+}
+
+#[test]
+fn packed_fields_are_independent() {
+    let mut vitals = HotState::default();
+    let ix = PeerIx(0);
+    begin(&mut vitals, ix);
+    vitals.set_pong(ix, 255);
+    vitals.set_bucket_len(ix, 3);
+    vitals.set_flags(ix, Flags::REPLICA, true);
+    vitals.set_healthy(ix, true);
+    assert_eq!(vitals.slow, [ix], "an ineligible peer should be on the slow path");
+    vitals.set_eligible(ix, true);
+    assert_eq!((vitals.pong_secs(ix), vitals.traits[0].bucket_len()), (255, 3));
+    assert!(vitals.traits[0].is_fast_path() && vitals.slow.is_empty());
+    vitals.set_flags(ix, Flags::REPLICA | Flags::NOFAILOVER, false);
+    assert!(!vitals.traits[0].is_fast_path() && vitals.is_healthy(ix));
+    vitals.set_flags(ix, Flags::REPLICA, true);
+    vitals.set_healthy(ix, false);
+    assert!(!vitals.traits[0].is_fast_path() && vitals.is_eligible(ix));
+    vitals.set_bucket_len(ix, 0);
+    assert!(vitals.slow.is_empty(), "a removed peer should leave the slow-path list");
+    vitals.set_healthy(ix, true);
+    assert!(!vitals.traits[0].is_fast_path());
+    assert_eq!((vitals.pong_secs(ix), vitals.traits[0].bucket_len()), (255, 0));
+}
+
+fn plain(peers: u16, seconds: u32) -> HotState {
+    let mut vitals = HotState::default();
+    for ix in (0..peers).map(PeerIx) {
+        begin(&mut vitals, ix);
+        vitals.set_bucket_len(ix, 1);
+        vitals.set_eligible(ix, true);
+        vitals.set_healthy(ix, true);
+        vitals.set_pong(ix, seconds);
+    }
+    vitals
+}
+
+#[test]
+fn only_an_old_pong_forces_the_slow_path() {
+    let mut vitals = plain(2, 0);
+    assert!(vitals.slow.is_empty());
+    vitals.set_pong(PeerIx(0), 100_000);
+    assert!(vitals.slow.is_empty());
+    vitals.set_pong(PeerIx(1), 90_000);
+    assert_eq!(vitals.slow, [PeerIx(1)]);
+    vitals.set_pong(PeerIx(1), 100_000);
+    assert!(vitals.slow.is_empty());
+}
+
+#[test]
+fn silent_and_slow_path_peers_are_found() {
+    let mut vitals = plain(200, 100_000);
+    vitals.set_pong(PeerIx(70), 99_990);
+    vitals.set_healthy(PeerIx(150), false);
+    let mut silent = Vec::new();
+    let mut since = |second| {
+        vitals.silent_since(second, &mut silent);
+        silent.sort_unstable();
+        let latest = vitals.max_offset(second);
+        let each = (0..200).map(PeerIx).filter(|&ix| vitals.is_silent(ix, latest));
+        assert_eq!(silent, each.collect::<Vec<_>>());
+        silent.clone()
+    };
+    assert_eq!(since(99_989), [150].map(PeerIx));
+    assert_eq!(since(99_990), [70, 150].map(PeerIx));
+    assert_eq!(since(50), [150].map(PeerIx));
+    assert_eq!(since(100_000).len(), 200);
+    assert_eq!(since(u32::MAX).len(), 200);
+}
+
+#[test]
+fn clocks_that_agree_have_the_same_base() {
+    let (mut early, mut late) = (HotState::default(), HotState::default());
+    for vitals in [&mut early, &mut late] {
+        (0..2).for_each(|at| begin(vitals, PeerIx(at)));
+    }
+    early.set_pong(PeerIx(0), 1_700_000_100);
+    late.set_pong(PeerIx(0), 1_700_000_110);
+    assert_eq!(early.base, late.base);
+    early.set_pong(PeerIx(1), 1_700_000_400);
+    late.advance_pong(PeerIx(1), 1_700_000_402);
+    assert_eq!(early.base, late.base);
+    assert_eq!(early.pong_secs(PeerIx(0)), 1_700_000_100);
+}
+
+fn pulses(vitals: &HotState, peers: u16) -> Vec<u32> {
+    (0..peers).map(|at| vitals.pong_secs(PeerIx(at))).collect()
+}
+
+proptest! {
+    #[test]
+    fn compact_gossip_merges_like_full_gossip_5_9_2(
+        sent in prop::collection::vec((0..300_u32, any::<bool>()), 40),
+        known in prop::collection::vec((0..300_u32, prop::bool::weighted(0.9)), 40),
+        limit in 0..400_u32,
+    ) {
+        const START: u32 = 1_700_000_000;
+        let mut briefs = CompactGossip::default();
+        let names = (0..40).map(|at| (NodeIx(at), EndpointIx(at), Flags::MASTER));
+        let by_node: Vec<u16> = (0..40).collect();
+        let load = |all: &[(u32, bool)]| {
+            let mut vitals = HotState::default();
+            for (at, &(seconds, is_healthy)) in all.iter().enumerate() {
+                let ix = PeerIx(at as u16);
+                begin(&mut vitals, ix);
+                vitals.set_bucket_len(ix, 1);
+                vitals.set_healthy(ix, is_healthy);
+                vitals.set_pong(ix, START + seconds);
+            }
+            vitals
+        };
+        let sender = load(&sent);
+        briefs.open(&Names::of(names), sender.base);
+        for (at, &(_, included)) in sent.iter().enumerate() {
+            if included {
+                briefs.pong_offsets[at] = sender.pong_offsets[at].max(NEVER_SEEN);
+                briefs.newest = briefs.newest.max(briefs.pong_offsets[at]);
+                briefs.count += 1;
+            }
+        }
+        prop_assert_eq!(briefs.count, briefs.pong_offsets.iter().filter(|&&p| p != ABSENT).count());
+        let (mut one_by_one, mut at_once) = (load(&known), load(&known));
+        let limit = START + limit;
+        for entry in briefs.iter() {
+            let ix = PeerIx(entry.node.0 as u16);
+            if one_by_one.is_healthy(ix) && entry.pong_received <= limit {
+                one_by_one.advance_pong(ix, entry.pong_received);
+            }
+        }
+        let mut rest = Vec::new();
+        at_once.merge_compact(&briefs, limit, &mut rest);
+        for entry in &rest {
+            let ix = PeerIx(entry.node.0 as u16);
+            if at_once.merge(&by_node, &[*entry], limit) == 0
+                && at_once.is_healthy(ix) && entry.pong_received <= limit
+            {
+                at_once.advance_pong(ix, entry.pong_received);
+            }
+        }
+        prop_assert_eq!(pulses(&at_once, 40), pulses(&one_by_one, 40));
+        let is_unhealthy = |entry: &&Gossip| !at_once.is_healthy(PeerIx(entry.node.0 as u16));
+        let (left, entries) = (rest.iter().filter(is_unhealthy).count(), briefs.iter());
+        prop_assert_eq!(left, entries.filter(|entry| is_unhealthy(&entry)).count());
+    }
+}

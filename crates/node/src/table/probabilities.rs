@@ -1,0 +1,129 @@
+//! Per-peer probabilities for sampling most of a gossip section in one pass.
+//!
+//! Sampling one peer at a time takes hundreds of draws per packet in a large table (§4.4). Weighted
+//! sampling without replacement is equivalent to giving each peer an exponentially distributed
+//! arrival time and taking the earliest arrivals. One pass can therefore select every peer that
+//! arrives before a cutoff, chosen so that the quota is rarely exceeded. Because the distribution
+//! is memoryless, the remaining peers can then be sampled one at a time without bias.
+
+use crate::table::PeerIx;
+use crate::table::peer_bits::{BUCKET_MAX, PeerBits};
+
+/// A probability in units of 2^-16, offset by -2^15 so that it works with signed SIMD comparisons.
+pub(super) type Probability = i16;
+
+/// A probability of zero.
+const NONE: Probability = Probability::MIN;
+
+/// The probability of each peer being selected in the bulk pass.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Probabilities {
+    all: Vec<Probability>,
+    /// The probability for each bucket length.
+    by_bucket_len: [Probability; 1 + BUCKET_MAX as usize],
+    /// The sample size that the probabilities were computed for, or 0 if they are stale.
+    wanted: usize,
+}
+
+/// The least common multiple of all possible bucket lengths.
+const WHOLE: u64 = 360_360;
+
+/// The value 1 in 32.32 fixed point.
+const ONE: u64 = 1 << 32;
+
+impl Probabilities {
+    /// Adds an entry for a new peer.
+    pub(super) fn push(&mut self) {
+        self.all.push(NONE);
+    }
+
+    /// Sets a peer's probability from its bucket length, or to zero if it is not on the fast path
+    /// (`None`).
+    #[inline]
+    pub(super) fn set(&mut self, ix: PeerIx, bucket_len: Option<u8>) {
+        self.all[ix.index()] = bucket_len.map_or(NONE, |bucket_len| self.of_bucket_len(bucket_len));
+    }
+
+    /// Returns the probability for a peer with the given bucket length.
+    #[inline]
+    pub(super) fn of_bucket_len(&self, bucket_len: u8) -> Probability {
+        self.by_bucket_len[usize::from(bucket_len)]
+    }
+
+    /// Returns the probabilities of all peers. Slow-path peers have zero.
+    #[inline]
+    pub(super) fn all(&self) -> &[Probability] {
+        &self.all
+    }
+
+    /// Returns true if the probabilities are up to date for a sample of `wanted` peers.
+    #[inline]
+    pub(super) fn are_for(&self, wanted: usize) -> bool {
+        self.wanted == wanted
+    }
+
+    /// Marks the probabilities as stale.
+    pub(super) fn invalidate(&mut self) {
+        self.wanted = 0;
+    }
+
+    /// Computes probabilities that select slightly fewer than `wanted` peers on average.
+    #[cold]
+    pub(super) fn recompute(&mut self, wanted: usize, traits: &[PeerBits]) {
+        let present = traits.iter().filter(|own| own.bucket_len() > 0);
+        let buckets: u64 = present.map(|own| WHOLE / u64::from(own.bucket_len())).sum();
+        let early = (wanted as u64).saturating_sub(wanted.isqrt() as u64 * 3 / 2);
+        // The cutoff time, measured in expected arrivals per bucket.
+        let moment = (u128::from(early * WHOLE) * u128::from(ONE) / u128::from(buckets.max(1)))
+            .min(u128::from(ONE)) as u64;
+        for bucket_len in 1..=BUCKET_MAX {
+            self.by_bucket_len[usize::from(bucket_len)] =
+                chance(exponential_cdf(moment / u64::from(bucket_len)));
+        }
+        self.by_bucket_len[0] = NONE;
+        self.wanted = wanted;
+        for (at, own) in traits.iter().enumerate() {
+            let plain = own.is_fast_path().then_some(own.bucket_len());
+            self.set(PeerIx(at as u16), plain);
+        }
+    }
+}
+
+/// Computes `1 - exp(-x)` from its Taylor series. It uses 32.32 fixed point instead of floats, so
+/// that the result is identical on every platform.
+fn exponential_cdf(x: u64) -> u64 {
+    let (mut sum, mut term, mut divisor) = (0_i64, x, 1);
+    while term > 0 {
+        sum += if divisor % 2 == 1 { term as i64 } else { -(term as i64) };
+        divisor += 1;
+        term = (u128::from(term) * u128::from(x) / u128::from(ONE)) as u64 / divisor;
+    }
+    sum.unsigned_abs()
+}
+
+fn chance(of_one: u64) -> Probability {
+    let rounded = ((of_one + (1 << 15)) >> 16).min(u64::from(u16::MAX)) as i32;
+    (rounded + i32::from(Probability::MIN)) as Probability
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exponential_cdf_matches_reference_values() {
+        for (times, wanted) in
+            [(0.0, 0.0), (0.01, 0.009_950_17), (0.5, 0.393_469_3), (1.0, 0.632_120_6)]
+        {
+            let found = exponential_cdf((times * ONE as f64) as u64) as f64 / ONE as f64;
+            assert!((found - wanted).abs() < 1e-6, "{times}: {found}");
+        }
+    }
+
+    #[test]
+    fn probabilities_are_scaled_to_16_bits() {
+        assert_eq!(chance(0), NONE);
+        assert_eq!(chance(ONE / 2), 0);
+        assert_eq!(chance(ONE), Probability::MAX);
+    }
+}

@@ -1,0 +1,347 @@
+//! Random sampling of the table with the same distribution as `dictGetRandomKey` (§0.6.4), used for
+//! random pings and gossip.
+
+use std::ops::Range;
+
+use wide::{i8x16, i16x8, i16x16, u8x16};
+
+use crate::table::PeerIx;
+use crate::table::probabilities::Probability;
+use crate::table::peer_bits::{BUCKET_MAX, PeerBits};
+use crate::table::hot_state::HotState;
+use crate::wire::section::{CompactGossip, NEVER_SEEN, ABSENT};
+use sim_store::rng::{SimdRng, SmallStream};
+
+/// The maximum number of samples generated per batch.
+const BLOCK: usize = 64;
+
+/// The batch size when samples are requested one at a time.
+const FEW: usize = 5;
+
+/// The acceptance threshold out of 2^32 for each bucket length. A length of 0 is never accepted.
+const SHARES: [u64; 1 + BUCKET_MAX as usize] = {
+    let mut shares = [0; 1 + BUCKET_MAX as usize];
+    let mut bucket_len = 1;
+    while bucket_len < shares.len() {
+        shares[bucket_len] = u32::MAX as u64 / bucket_len as u64 + 1;
+        bucket_len += 1;
+    }
+    shares
+};
+
+/// A random sampler over a table's nodes (§0.6.4).
+#[derive(Debug)]
+pub struct Sampler<'a> {
+    vitals: &'a HotState,
+    traits: &'a [PeerBits],
+    pulses: &'a [u8],
+    burst: SmallStream,
+    /// The current batch of samples.
+    drawn: [PeerIx; BLOCK],
+    /// The range of the batch that has not been consumed yet.
+    left: Range<usize>,
+}
+
+/// The remaining budget for sampling a gossip section (§4.4).
+#[derive(Debug, Clone, Copy)]
+pub struct Quota {
+    /// The number of attempts left.
+    pub draws: usize,
+    /// The number of distinct nodes still needed.
+    pub wanted: usize,
+}
+
+/// Makes one rejection sampling attempt, and returns the picked index and whether it was accepted.
+///
+/// `dictGetRandomKey` picks a non-empty bucket and then an entry of its chain (§0.6.4). Picking a
+/// node uniformly and accepting it with probability `1 / bucket_len` gives the same distribution.
+#[inline]
+pub(super) fn pick(traits: &[PeerBits], chance: u32) -> (usize, bool) {
+    // The integer part of the product selects the node, and the fractional part decides acceptance.
+    let product = u64::from(chance).wrapping_mul(traits.len() as u64);
+    let (picked, fraction) = ((product >> 32) as usize, product & u64::from(u32::MAX));
+    (picked, fraction < SHARES[usize::from(traits[picked].bucket_len())])
+}
+
+impl<'a> Sampler<'a> {
+    #[inline]
+    pub(super) fn new(vitals: &'a HotState, burst: SmallStream) -> Sampler<'a> {
+        let (traits, pulses) = vitals.sampling_arrays();
+        Sampler { vitals, traits, pulses, burst, drawn: [PeerIx(0); BLOCK], left: 0..0 }
+    }
+
+    /// Samples most of the quota in one pass over all peers (see [`chance`](super::chance)).
+    /// Fast-path peers are added to `compact` and the others to `slow`. Nothing is selected if the
+    /// pass would exceed the quota.
+    #[inline]
+    pub(crate) fn sample_bulk(
+        &mut self,
+        compact: &mut CompactGossip,
+        quota: &mut Quota,
+        slow: &mut Vec<PeerIx>,
+    ) {
+        let mut dice = SimdRng::new(&mut self.burst);
+        let (count, newest) =
+            select_independently(&mut dice, self.vitals.chances(), self.pulses, &mut compact.pong_offsets);
+        for (ix, chance) in self.vitals.slow_probabilities() {
+            if (self.burst.bits() as Probability) < chance {
+                slow.push(ix);
+            }
+        }
+        if count + slow.len() > quota.wanted {
+            compact.clear();
+            slow.clear();
+            return;
+        }
+        (compact.count, compact.newest) = (count, newest);
+        quota.draws -= count + slow.len();
+        quota.wanted -= count;
+    }
+
+    /// Generates a batch of roughly `wanted` samples. The attempts are branch-free and independent,
+    /// so the CPU can overlap them.
+    #[inline]
+    fn draw_block(&mut self, wanted: usize) {
+        let mut drawn = 0;
+        for _ in 0..(wanted / 2 + 1).min(BLOCK / 2) {
+            let word = self.burst.bits();
+            for half in [word as u32, (word >> 32) as u32] {
+                let (picked, accepted) = pick(self.traits, half);
+                self.drawn[drawn % BLOCK] = PeerIx(picked as u16);
+                drawn += usize::from(accepted);
+            }
+        }
+        self.left = 0..drawn;
+    }
+
+    /// Samples one peer.
+    ///
+    /// # Panics
+    /// Panics if the table has never contained a peer.
+    #[inline]
+    pub fn draw(&mut self) -> PeerIx {
+        self.draw_of(FEW)
+    }
+
+    /// Returns the next sample, generating a batch of about `block` if necessary.
+    #[inline]
+    fn draw_of(&mut self, block: usize) -> PeerIx {
+        loop {
+            match self.left.next() {
+                None => self.draw_block(block),
+                Some(at) => return self.drawn[at],
+            }
+        }
+    }
+
+    /// Samples one peer, or returns `None` if the quota is exhausted.
+    ///
+    /// # Panics
+    /// Panics if the table has never contained a peer.
+    #[inline]
+    pub(crate) fn draw_any(&mut self, quota: &mut Quota) -> Option<PeerIx> {
+        if quota.wanted == 0 || quota.draws == 0 {
+            return None;
+        }
+        quota.draws -= 1;
+        Some(self.draw_of(quota.wanted))
+    }
+
+    /// Adds sampled fast-path peers to `compact` until the quota is exhausted or a slow-path peer
+    /// comes up, which is returned. Duplicates are handled without branching, to avoid
+    /// mispredictions in large tables.
+    ///
+    /// # Panics
+    /// Panics if the table has never contained a peer.
+    #[inline]
+    pub(crate) fn sample_fast_path(&mut self, compact: &mut CompactGossip, quota: &mut Quota) -> Option<PeerIx> {
+        while quota.wanted > 0 && quota.draws > 0 {
+            quota.draws -= 1;
+            let ix = self.draw_of(quota.wanted);
+            if !self.traits[ix.index()].is_fast_path() {
+                return Some(ix);
+            }
+            let pulse = self.pulses[ix.index()].max(NEVER_SEEN);
+            let previous = std::mem::replace(&mut compact.pong_offsets[ix.index()], pulse);
+            let added = usize::from(previous == ABSENT);
+            compact.newest = compact.newest.max(pulse);
+            compact.count += added;
+            quota.wanted -= added;
+        }
+        None
+    }
+}
+
+/// Selects each peer independently with its own probability, and writes the pong offsets of the
+/// selected peers to `out`. Returns their count and the highest offset.
+#[inline]
+fn select_independently(dice: &mut SimdRng, chances: &[Probability], pulses: &[u8], out: &mut [u8]) -> (usize, u8) {
+    let (chances, few_chances) = chances.as_chunks();
+    let (pulses, few_pulses) = pulses.as_chunks();
+    let (told, few_told) = out.as_chunks_mut();
+    let (mut count, mut newest) = (0, u8x16::ZERO);
+    let runs = chances.chunks(RUN).zip(pulses.chunks(RUN)).zip(told.chunks_mut(RUN));
+    for ((chances, pulses), told) in runs {
+        let mut counts = u8x16::ZERO;
+        for ((chances, pulses), told) in chances.iter().zip(pulses).zip(told) {
+            let selected = select_lanes(dice.next_batch(), chances, pulses);
+            counts += selected.min(u8x16::ONE);
+            newest = newest.max(selected);
+            *told = selected.to_array();
+        }
+        count += counts.to_array().iter().map(|&count| usize::from(count)).sum::<usize>();
+    }
+    let (mut chances, mut pulses) = ([Probability::MIN; 16], [0; 16]);
+    chances[..few_chances.len()].copy_from_slice(few_chances);
+    pulses[..few_pulses.len()].copy_from_slice(few_pulses);
+    let selected = select_lanes(dice.next_batch(), &chances, &pulses);
+    few_told.copy_from_slice(&selected.to_array()[..few_told.len()]);
+    count += few_told.iter().filter(|&&pulse| pulse != ABSENT).count();
+    (count, newest.max(selected).to_array().into_iter().fold(0, u8::max))
+}
+
+/// Returns the pong offsets of 16 peers, with zero for each peer whose random value is not below
+/// its probability.
+#[inline]
+fn select_lanes(thrown: [i16x8; 2], chances: &[Probability; 16], pulses: &[u8; 16]) -> u8x16 {
+    let [low, high]: [i16x8; 2] = bytemuck::must_cast(*chances);
+    let wins: i16x16 = bytemuck::must_cast([low.simd_gt(thrown[0]), high.simd_gt(thrown[1])]);
+    let wins: u8x16 = bytemuck::must_cast(i8x16::from_i16x16_saturate(wins));
+    u8x16::new(*pulses).max(u8x16::splat(NEVER_SEEN)) & wins
+}
+
+/// The number of 16-peer groups that can be counted before a byte counter overflows.
+const RUN: usize = 255;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::flags::Flags;
+    use crate::wire::names::Names;
+    use sim_store::id::{EndpointIx, NodeIx};
+    use std::sync::Arc;
+
+    /// Builds test peers, of which every third has bucket length 2 and every seventh is on the slow
+    /// path.
+    fn vitals(peers: u16) -> HotState {
+        let mut vitals = HotState::default();
+        for at in 0..peers {
+            let ix = PeerIx(at);
+            vitals.reset(ix);
+            vitals.set_flags(ix, Flags::MASTER, true);
+            vitals.set_bucket_len(ix, if at % 3 == 0 { 2 } else { 1 });
+            vitals.set_eligible(ix, true);
+            vitals.set_healthy(ix, at % 7 != 0);
+            vitals.set_pong(ix, 100);
+        }
+        vitals
+    }
+
+    fn names(peers: usize) -> Arc<Names> {
+        Names::of((0..peers as u32).map(|at| (NodeIx(at), EndpointIx(at), Flags::MASTER)))
+    }
+
+    fn burst(seed: u64) -> SmallStream {
+        sim_store::rng::Seed(seed).small_stream(sim_store::rng::Purpose::Gossip, 0, 0)
+    }
+
+    /// The sampling method under test.
+    #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+    enum Method {
+        OneByOne,
+        Plain,
+        Early,
+    }
+
+    /// Samples a gossip section and returns the selected peers and the number of attempts left.
+    fn sample(vitals: &mut HotState, seed: u64, wanted: usize, way: Method) -> (Vec<PeerIx>, usize) {
+        let mut briefs = CompactGossip::default();
+        vitals.prepare_probabilities(wanted);
+        briefs.open(&names(vitals.chances().len()), vitals.base());
+        let mut quota = Quota { draws: 3 * wanted, wanted };
+        let mut lottery = Sampler::new(vitals, burst(seed));
+        let mut all: Vec<PeerIx> = Vec::new();
+        if way == Method::Early {
+            lottery.sample_bulk(&mut briefs, &mut quota, &mut all);
+            quota.wanted -= all.len();
+        }
+        while let Some(ix) = match way {
+            Method::OneByOne => lottery.draw_any(&mut quota),
+            _ => lottery.sample_fast_path(&mut briefs, &mut quota),
+        } {
+            if !all.contains(&ix) {
+                all.push(ix);
+                quota.wanted -= 1;
+            }
+        }
+        let plain = (0..briefs.pong_offsets.len()).filter(|&at| briefs.pong_offsets[at] != ABSENT);
+        let plain: Vec<PeerIx> = plain.map(|at| PeerIx(at as u16)).collect();
+        assert_eq!(plain.len(), briefs.count);
+        all.extend(plain);
+        all.sort_unstable();
+        (all, quota.draws)
+    }
+
+    #[test]
+    fn compact_entries_do_not_change_the_sample_4_4() {
+        for seed in 0..200 {
+            for wanted in [1, 3, 12, 39] {
+                let mut vitals = vitals(40);
+                let plain = sample(&mut vitals, seed, wanted, Method::Plain);
+                assert_eq!(plain, sample(&mut vitals, seed, wanted, Method::OneByOne));
+            }
+        }
+    }
+
+    #[test]
+    fn bulk_pass_rarely_exceeds_quota() {
+        let mut vitals = vitals(301);
+        vitals.prepare_probabilities(30);
+        let early = (0..1_000).filter(|&seed| {
+            let (mut briefs, mut quota) = (CompactGossip::default(), Quota { draws: 90, wanted: 30 });
+            briefs.open(&names(301), vitals.base());
+            let mut lottery = Sampler::new(&vitals, burst(seed));
+            lottery.sample_bulk(&mut briefs, &mut quota, &mut Vec::new());
+            briefs.count >= 8
+        });
+        assert!(early.count() > 900);
+    }
+
+    #[test]
+    fn bulk_pass_has_the_same_distribution_4_4() {
+        const PACKETS: u64 = 3_000;
+        let mut vitals = vitals(301);
+        let mut shares = |way| {
+            let mut kinds = [0; 4];
+            for seed in 0..PACKETS {
+                let (all, _) = sample(&mut vitals, seed, 30, way);
+                assert_eq!(all.len(), 30);
+                assert!(all.windows(2).all(|pair| pair[0] < pair[1]), "samples should be distinct");
+                for ix in all {
+                    kinds[usize::from(ix.0 % 3 == 0) + 2 * usize::from(ix.0 % 7 == 0)] += 1;
+                }
+            }
+            kinds
+        };
+        let (early, one_by_one) = (shares(Method::Early), shares(Method::OneByOne));
+        // The tolerance is four standard deviations for the rarest kind of peer, and under 1% for
+        // the most common.
+        for (early, one_by_one) in early.into_iter().zip(one_by_one) {
+            assert!(u32::abs_diff(early, one_by_one) < 260, "{early} and {one_by_one}");
+        }
+    }
+
+    #[test]
+    fn sampling_stops_when_attempts_run_out_4_4() {
+        let (all, draws) = sample(&mut vitals(2), 1, 30, Method::Plain);
+        assert_eq!((all.len(), draws), (2, 0));
+    }
+
+    #[test]
+    fn removed_peer_is_never_sampled_0_6_4() {
+        let mut vitals = vitals(5);
+        vitals.set_bucket_len(PeerIx(3), 0);
+        let mut lottery = Sampler::new(&vitals, burst(1));
+        assert!((0..500).all(|_| lottery.draw() != PeerIx(3)));
+    }
+}

@@ -1,0 +1,17 @@
+//! Scratch space for selecting and merging gossip.
+
+use crate::table::{PeerSet, PeerIx};
+use crate::wire::section::Gossip;
+
+/// Reusable buffers for gossip, which hold no state between calls.
+#[derive(Debug, Default)]
+pub struct GossipScratch {
+    /// The peers that already have a full entry in the packet.
+    pub(crate) seen: PeerSet,
+    /// The slow-path peers selected by the bulk pass.
+    pub(crate) slow: Vec<PeerIx>,
+    /// The PFAIL nodes to append.
+    pub(crate) failing: Vec<PeerIx>,
+    /// Received entries that need the slow path.
+    pub(crate) rest: Vec<Gossip>,
+}

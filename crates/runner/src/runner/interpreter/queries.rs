@@ -1,0 +1,153 @@
+//! Steps that send commands and check their replies.
+
+use crate::runner::interpreter::replies::{self, Unmet};
+use crate::runner::interpreter::client::{NoReply, StepClient};
+use crate::runner::interpreter::{Already, Backend, Observed, status_word};
+use crate::runner::record::RecordEvent;
+use crate::runner::{Halt, RunResult};
+use sim_engine::network::NodeNo;
+use sim_engine::stage::NEVER;
+use sim_engine::world::ProcessStatus;
+use sim_scenario::inquiry::{QueryTarget, ClientQuery};
+use sim_store::resp::{Args, Reply, args};
+use sim_store::time::{Span, Time};
+
+/// The interval at which `wait until` repeats an inquiry.
+const PERIOD: Span = Span::millis(100);
+
+/// The verdict on an inquiry. The error describes the unexpected reply.
+pub type InquiryResult = Result<(), String>;
+
+impl dyn Backend<'_> + '_ {
+    /// Executes a step such as `send on 7000 config set …`.
+    pub(super) fn send(&mut self, inquiry: &ClientQuery) -> RunResult {
+        match self.inquire(inquiry, NEVER)? {
+            Ok(()) => Ok(()),
+            Err(found) => self.script().unexpected("the reply is an error", found),
+        }
+    }
+
+    /// Executes a step such as `expect on 7000 get key = "Hello"`.
+    pub(super) fn expect_reply(&mut self, inquiry: &ClientQuery, text: &str) -> RunResult {
+        let verdict = match inquiry.is_read_only() {
+            true => self.query(inquiry)?,
+            false => self.inquire(inquiry, NEVER)?,
+        };
+        match verdict {
+            Ok(()) => self.emit(RecordEvent::Met(text.to_owned())),
+            Err(found) => Err(self.unmet(Observed::found(&found))),
+        }
+    }
+
+    /// Executes a step such as `wait until 7005 info master_link_status = up within 10s`.
+    pub(super) fn wait_reply(
+        &mut self,
+        inquiry: &ClientQuery,
+        within: Option<Span>,
+    ) -> RunResult<Already> {
+        let (begin, deadline) = self.begin_wait(within);
+        let end = deadline.min(self.script().horizon);
+        let mut last = None;
+        loop {
+            match self.inquire(inquiry, deadline) {
+                // The first reply reflects the state before the wait.
+                Ok(Ok(())) => return Ok(last.is_none().then(|| "already true".to_owned())),
+                Ok(Err(found)) => last = Some(found),
+                Err(Halt::TimeUp) if !self.script().stops_on_request() => break,
+                Err(halt) => return Err(halt),
+            }
+            let next = self.now() + PERIOD;
+            self.advance(next.min(end))?;
+            if next > end {
+                break;
+            }
+        }
+        let found = last.unwrap_or_else(|| self.describe_no_reply(&inquiry.asked));
+        Err(self.timed_out(begin, deadline > end, Observed::found(&found)))
+    }
+
+    /// Describes a missing reply, naming a target node that is not running if there is one.
+    pub fn describe_no_reply(&self, target: &QueryTarget) -> String {
+        let nodes = self.target_nodes(target);
+        let silent = nodes.iter().find(|&&node| self.status(node) != ProcessStatus::Running);
+        match silent {
+            Some(&node) => {
+                let status = status_word(self.status(node));
+                format!("no reply: {} is {status}", self.plan().name(node))
+            }
+            None => "no reply".to_owned(),
+        }
+    }
+
+    /// Sends an inquiry's command the requested number of times, stopping at the first unexpected
+    /// reply. Halts with `TimeUp` at the deadline.
+    pub fn inquire(&mut self, inquiry: &ClientQuery, deadline: Time) -> RunResult<InquiryResult> {
+        let nodes = self.target_nodes(&inquiry.asked);
+        let follows = matches!(inquiry.asked, QueryTarget::Cluster(_));
+        let net = self.transport();
+        let client = |&node: &NodeNo| StepClient::new(net.address(node), follows);
+        let mut clients: Vec<StepClient> = nodes.iter().map(client).collect();
+        let mut verdict = match nodes.is_empty() {
+            true => Err(Unmet::Unanswered("no node is running".to_owned())),
+            false => Ok(None),
+        };
+        for n in 0..inquiry.times {
+            let mut replies = Vec::new();
+            for (&node, client) in nodes.iter().zip(&mut clients) {
+                let command = args(inquiry.command_at(n));
+                let reply = self.call(client, command, deadline)?;
+                replies.push((self.plan().name(node), reply.map_err(NoReply::words)));
+            }
+            verdict = verdict.and_then(|_| replies::check_replies(inquiry, &replies, n));
+            if verdict.is_err() {
+                break;
+            }
+        }
+        for client in &mut clients {
+            client.close(self.transport());
+        }
+        Ok(replies::conclude(inquiry, verdict))
+    }
+
+    /// Returns the nodes that an inquiry is sent to.
+    pub(super) fn target_nodes(&self, target_nodes: &QueryTarget) -> Vec<NodeNo> {
+        match target_nodes {
+            QueryTarget::Nodes(nodes) => nodes.clone(),
+            QueryTarget::Cluster(node) => vec![*node],
+            QueryTarget::Running => {
+                let runs = |node: &NodeNo| self.status(*node) == ProcessStatus::Running;
+                self.plan().roster.members().filter(runs).collect()
+            }
+        }
+    }
+
+    /// Sends a command and advances time until it completes.
+    fn call(
+        &mut self,
+        client: &mut StepClient,
+        command: Args,
+        deadline: Time,
+    ) -> RunResult<Result<Reply, NoReply>> {
+        client.begin(self.transport(), command);
+        loop {
+            if let Some(result) = client.advance(self.transport()) {
+                return Ok(result);
+            }
+            let end = deadline.min(self.script().horizon);
+            let wakes = client.wakes_at().unwrap_or(NEVER);
+            if !self.tick(end.min(wakes))? && end <= wakes {
+                client.close(self.transport());
+                return Err(Halt::TimeUp);
+            }
+        }
+    }
+}
+
+impl NoReply {
+    fn words(self) -> &'static str {
+        match self {
+            NoReply::Refused => "connection refused",
+            NoReply::Lost => "the connection was lost",
+        }
+    }
+}

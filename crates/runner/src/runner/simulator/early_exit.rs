@@ -1,0 +1,122 @@
+//! Ends a run early once the remaining time can no longer change its outcome.
+
+use crate::runner::simulator::Runner;
+use sim_engine::invariants::InvariantChecker;
+use sim_scenario::condition::Condition;
+use sim_scenario::plan::PlannedStep;
+use sim_scenario::step::Step;
+use sim_store::time::{Span, Time};
+
+/// The time that clients need to refresh their slot maps.
+const UNTIL_CLIENTS_NOTICE: Span = Span::secs(8);
+
+/// The state of the early-exit check.
+#[derive(Debug, Default)]
+pub(crate) struct EarlyEnd {
+    /// The result of [`quiet_from`] for the script.
+    pub(crate) quiet_from: usize,
+    /// True if the remaining steps give the same result regardless of when they run.
+    pub(crate) is_allowed: bool,
+    /// The time since which the cluster has been observed to be quiescent.
+    since: Option<Time>,
+    /// True once no more time needs to be simulated.
+    is_over: bool,
+}
+
+/// Returns the index from which the script only waits, or expects conditions that are stable in a
+/// quiescent cluster.
+pub(crate) fn quiet_from(steps: &[PlannedStep]) -> usize {
+    let is_quiet = |step: &PlannedStep| {
+        step.after.is_none()
+            && step.lasts.is_none()
+            && match &step.step {
+                Step::Wait(_)
+                | Step::Note(_)
+                | Step::Ask
+                | Step::Log(_)
+                | Step::ExpectInvariants(_) => true,
+                Step::Expect(condition) => is_stable(condition),
+                _ => false,
+            }
+    };
+    steps.iter().rposition(|step| !is_quiet(step)).map_or(0, |last| last + 1)
+}
+
+fn is_stable(condition: &Condition) -> bool {
+    match condition {
+        Condition::Not(inner) => is_stable(inner),
+        Condition::Every(each) | Condition::Each(each) => {
+            each.iter().all(|(_, inner)| is_stable(inner))
+        }
+        Condition::All(parts) => parts.iter().all(is_stable),
+        Condition::Cluster(_)
+        | Condition::RangeOwner(..)
+        | Condition::NodesAgree
+        | Condition::SlotOwner(..)
+        | Condition::Running(..)
+        | Condition::State(..) => true,
+        _ => false,
+    }
+}
+
+impl Runner<'_> {
+    fn nothing_is_pending(&self) -> bool {
+        self.script.timers.is_empty() && self.terminals.detached.is_empty()
+    }
+
+    /// Returns true if no more time needs to be simulated.
+    pub(crate) fn can_end_early(&mut self) -> bool {
+        if !self.early_end.is_allowed || self.early_end.is_over {
+            return self.early_end.is_over;
+        }
+        if self.options.ends_despite_clients {
+            return self.is_quiescent_with_clients();
+        }
+        if !self.nothing_is_pending() || !self.stage.is_idle() {
+            self.early_end.since = None;
+            self.early_end.is_over = self.script.timers.is_empty()
+                && self.judge.as_ref().is_some_and(|it| self.is_stalled(&mut it.borrow_mut()));
+            return self.early_end.is_over;
+        }
+        let now = self.stage.now();
+        if self.judge.as_ref().is_some_and(|judge| judge.borrow().has_settled(now)) {
+            // All liveness deadlines have passed, so later events cannot change the verdict.
+            self.early_end.is_over = true;
+            return true;
+        }
+        let is_at_rest = self.stage.is_quiescent();
+        self.early_end.since = if is_at_rest { self.early_end.since.or(Some(now)) } else { None };
+        let quiescent_for = self.early_end.since.map(|since| now.since(since));
+        self.early_end.is_over = match &self.judge {
+            None => quiescent_for.is_some_and(|span| span >= self.stage.settling_time()),
+            // Within one node timeout, every node pings every other (§7.4.3), so all changes have
+            // propagated.
+            Some(_) if quiescent_for.is_some_and(|span| span < self.stage.node_timeout()) => false,
+            Some(judge) => {
+                is_at_rest && judge.borrow_mut().try_settle_early(&self.stage.world)
+                    || self.is_stalled(&mut judge.borrow_mut())
+            }
+        };
+        self.early_end.is_over
+    }
+
+    /// Returns true if the cluster has stopped changing, healthy or not, so that the checker can
+    /// predict its verdict.
+    fn is_stalled(&self, judge: &mut InvariantChecker) -> bool {
+        let longest_pause = self.stage.max_idle_interval() + judge.clock_rollback();
+        self.stage.now().since(judge.last_event_at()) >= longest_pause
+            && self.stage.may_be_stable()
+            && judge.skip_to_deadlines()
+    }
+
+    fn is_quiescent_with_clients(&mut self) -> bool {
+        if !self.nothing_is_pending() || !self.stage.is_quiescent_ignoring_workloads() {
+            self.early_end.since = None;
+            return false;
+        }
+        let now = self.stage.now();
+        let since = *self.early_end.since.get_or_insert(now);
+        self.early_end.is_over = now.since(since) >= UNTIL_CLIENTS_NOTICE;
+        self.early_end.is_over
+    }
+}

@@ -1,0 +1,40 @@
+//! Sends read-only inquiries to a copy of the world, so that they do not change the run.
+
+use crate::runner::interpreter::{InquiryResult, ScriptState};
+use crate::runner::record::Silence;
+use crate::runner::simulator::Runner;
+use crate::runner::{Halt, Options, Pacer};
+use sim_engine::stage::{NEVER, Stage};
+use sim_engine::world::World;
+use sim_node::effect::memory::MemoryExceeded;
+use sim_scenario::inquiry::ClientQuery;
+use sim_scenario::plan::Plan;
+use sim_store::rng::Seed;
+use sim_store::time::Time;
+
+/// Sends an inquiry in a disposable copy of the world. Returns `None` if the pacer cancels it, and
+/// an error if the copy exceeds the memory budget.
+pub(crate) fn in_copy(
+    plan: &Plan,
+    seed: Seed,
+    inquiry: &ClientQuery,
+    world: World,
+    deadline: Option<Time>,
+    pacer: Option<Pacer<'_>>,
+) -> Result<Option<InquiryResult>, MemoryExceeded> {
+    let (options, mut silence) = (Options::default(), Silence);
+    let (stage, script) = (Stage::from_world(world, seed), ScriptState::new(plan, seed, None));
+    let mut runner = Runner::on(stage, script, plan, &options, &mut silence);
+    if let Some(pacer) = pacer {
+        runner.pacer = Some(pacer);
+    }
+    let outcome = runner.interpreter().inquire(inquiry, deadline.unwrap_or(NEVER));
+    if let Some(cause) = runner.stage.world.memory_overrun() {
+        return Err(cause);
+    }
+    Ok(match outcome {
+        Ok(verdict) => Some(verdict),
+        Err(Halt::Cancelled) => None,
+        Err(_) => Some(Err(runner.interpreter().describe_no_reply(&inquiry.asked))),
+    })
+}

@@ -1,0 +1,195 @@
+//! Indexes the most recent event of each kind, for use in causal tracing.
+
+use std::collections::BTreeMap;
+
+use crate::story::{Act, Story, StoryEvent};
+use sim_engine::network::graph::Delay;
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::{Fault, View};
+use sim_node::effect::Notice;
+use sim_node::effect::notice::NodeRole;
+use sim_store::id::NodeIx;
+use sim_store::time::Span;
+
+/// A key under which the most recent matching event is stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Fact {
+    /// The process exited or was paused.
+    Gone(NodeNo),
+    /// The process started or was resumed.
+    Back(NodeNo),
+    /// The process was killed or signalled to stop.
+    Killed(NodeNo),
+    /// A crash point was armed.
+    Armed(NodeNo),
+    Stalled(NodeNo),
+    /// A fault changed the node's disk speed, clock or address.
+    Degraded(NodeNo),
+    Moved(NodeNo),
+    /// The first node has a stale address for the second.
+    StaleAddress(NodeNo, NodeNo),
+    /// A fault changed the node's files.
+    Disk(NodeNo),
+    /// The node received DEBUG SLEEP.
+    Sleep(NodeNo),
+    /// Messages from the first node to the second are delayed, dropped or held.
+    PathImpaired(NodeNo, NodeNo),
+    /// The node flagged the peer as PFAIL.
+    Suspicion(NodeNo, NodeIx),
+    /// The node marked the peer as FAIL.
+    Failure(NodeNo, NodeIx),
+    /// The node cleared the peer's PFAIL or FAIL flag.
+    Cleared(NodeNo, NodeIx),
+    /// The node cleared the PFAIL or FAIL flag of any peer.
+    AnyCleared(NodeNo),
+    /// The node received a failure report. The other fields are the failing node and the reporter.
+    Report(NodeNo, NodeIx, NodeIx),
+    /// The node's cluster state changed.
+    State(NodeNo),
+    Candidate(NodeNo),
+    Election(NodeNo),
+    /// The node voted for the given replica.
+    Vote(NodeNo, NodeIx),
+    /// A replica was promoted to replace this master.
+    Replaced(NodeIx),
+    /// This master lost one of its replicas.
+    LostReplica(NodeIx),
+    /// The node's own role, slots or config epoch changed.
+    Own(NodeNo),
+    /// The owner of some slots changed in the node's view.
+    Slots(NodeNo),
+    /// An atomic slot migration started between the two nodes.
+    Migration(NodeIx, NodeIx),
+    /// The node received an admin command.
+    AdminCommand(NodeNo),
+    Known(NodeNo, NodeIx),
+}
+
+/// The most recent event for each fact, and the history of network cuts.
+#[derive(Debug, Default)]
+pub(super) struct LatestFacts {
+    latest: BTreeMap<Fact, usize>,
+    /// The events that cut or healed network paths.
+    pub(super) cuts: Vec<usize>,
+}
+
+impl LatestFacts {
+    pub(super) fn last(&self, fact: Fact) -> Option<usize> {
+        self.latest.get(&fact).copied()
+    }
+
+    /// Returns the single most recent event among the facts, if any.
+    pub(super) fn latest_of(&self, facts: impl IntoIterator<Item = Fact>) -> Vec<usize> {
+        let events = facts.into_iter().filter_map(|fact| self.last(fact));
+        events.max().into_iter().collect()
+    }
+
+    /// Returns the most recent event for each fact that has occurred.
+    pub(super) fn each_of(&self, facts: impl IntoIterator<Item = Fact>) -> Vec<usize> {
+        facts.into_iter().filter_map(|fact| self.last(fact)).collect()
+    }
+
+    /// Records an event. `view` is the state before it.
+    pub(super) fn remember(&mut self, story: &Story<'_>, view: &View, at: usize, event: &StoryEvent) {
+        if let Act::Fault(Fault::Partition(_) | Fault::Cut(_) | Fault::Mend(_) | Fault::Heal) =
+            event.act
+        {
+            self.cuts.push(at);
+        }
+        for fact in facts(story, view, event) {
+            self.latest.insert(fact, at);
+        }
+    }
+}
+
+fn facts(story: &Story<'_>, view: &View, event: &StoryEvent) -> Vec<Fact> {
+    match event.act {
+        Act::Typed(_) | Act::Refused(..) => Vec::new(),
+        Act::Fault(ref fault) => of_fault(fault),
+        Act::Started(node, _) => vec![Fact::Back(node)],
+        Act::Astray { node, ref about, .. } => {
+            about.iter().map(|&about| Fact::StaleAddress(node, about)).collect()
+        }
+        Act::Crashed(node) => vec![Fact::Gone(node)],
+        Act::Ended(node, _) if view.node(node).is_responsive() => vec![Fact::Gone(node)],
+        Act::Ended(..) => Vec::new(),
+        Act::Notice(node, notice) => of_notice(story, view, node, notice),
+    }
+}
+
+fn of_fault(fault: &Fault) -> Vec<Fact> {
+    let hindered = |from: Site, to: Site| {
+        let ends = from.node().zip(to.node());
+        ends.map(|(from, to)| Fact::PathImpaired(from, to)).into_iter().collect()
+    };
+    match *fault {
+        Fault::Pause(node) => vec![Fact::Gone(node)],
+        Fault::Resume(node) => vec![Fact::Back(node)],
+        Fault::Kill(node) | Fault::Crash(node) | Fault::Terminate(node) | Fault::PowerOff(node) => {
+            vec![Fact::Killed(node)]
+        }
+        Fault::Arm(node, _) => vec![Fact::Armed(node)],
+        Fault::Clock(node, _)
+        | Fault::ClockJump(node, _)
+        | Fault::Drift(node, _)
+        | Fault::SlowDisk(node, _) => vec![Fact::Degraded(node)],
+        Fault::Move(node, _) => vec![Fact::Degraded(node), Fact::Moved(node)],
+        Fault::LoseConfig(node)
+        | Fault::TearConfig(node)
+        | Fault::Restore(node)
+        | Fault::LoseDisk(node) => vec![Fact::Disk(node)],
+        Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => hindered(from, to),
+        Fault::Trap((from, to, _), _) | Fault::Release(from, to) => {
+            vec![Fact::PathImpaired(from, to)]
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns true if a fault only reverts an earlier one.
+pub(super) fn is_repair(fault: &Fault) -> bool {
+    match *fault {
+        Fault::Heal | Fault::Mend(_) | Fault::Release(..) => true,
+        Fault::Delay(_, _, delay) => delay == Delay::NONE,
+        Fault::Loss(_, _, per_mille) => per_mille == 0,
+        Fault::SlowDisk(_, takes) => takes == Span::ZERO,
+        Fault::Drift(_, drift) => drift == 0,
+        _ => false,
+    }
+}
+
+fn of_notice(story: &Story<'_>, view: &View, node: NodeNo, notice: Notice) -> Vec<Fact> {
+    let is_self = |name: NodeIx| story.node(name) == Some(node);
+    match notice {
+        Notice::Stalled(_) => vec![Fact::Stalled(node)],
+        Notice::Pfail { about, .. } => vec![Fact::Suspicion(node, about)],
+        Notice::Fail { about, .. } => vec![Fact::Failure(node, about)],
+        Notice::PfailCleared(about) | Notice::FailCleared(about) => {
+            vec![Fact::Cleared(node, about), Fact::AnyCleared(node)]
+        }
+        Notice::Reported { about, by } => vec![Fact::Report(node, about, by)],
+        Notice::State { .. } => vec![Fact::State(node)],
+        Notice::Candidate { .. } => vec![Fact::Candidate(node)],
+        Notice::Election { .. } => vec![Fact::Election(node)],
+        Notice::Vote { to, .. } => vec![Fact::Vote(node, to)],
+        Notice::Promoted { over, .. } => vec![Fact::Replaced(over), Fact::Own(node)],
+        Notice::Migrated { from, .. } => vec![Fact::Own(node), Fact::LostReplica(from)],
+        Notice::Role { of, .. } if is_self(of) => {
+            let deserted = match view.node(node).role() {
+                NodeRole::Replica(Some(master)) => Some(Fact::LostReplica(master)),
+                _ => None,
+            };
+            deserted.into_iter().chain([Fact::Own(node)]).collect()
+        }
+        Notice::ConfigEpoch { of, .. } if is_self(of) => vec![Fact::Own(node)],
+        Notice::Slots { to, .. } => {
+            let own = to.is_some_and(is_self).then_some(Fact::Own(node));
+            own.into_iter().chain([Fact::Slots(node)]).collect()
+        }
+        Notice::SlotMigration { from, to, begins: true, .. } => vec![Fact::Migration(from, to)],
+        Notice::Asleep(_) => vec![Fact::Sleep(node)],
+        Notice::Ordered(_) => vec![Fact::AdminCommand(node)],
+        Notice::Known(about) | Notice::Stranger(about) => vec![Fact::Known(node, about)],
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,125 @@
+//! The events of a story, in an owned form that outlives the run.
+
+use sim_engine::network::NodeNo;
+use sim_engine::world::{Fault, View, RecordPayload, served};
+use sim_node::config::Mode;
+use sim_node::effect::{Exit, Notice};
+use sim_store::time::{EventId, Time};
+
+/// A recorded event.
+#[derive(Debug, Clone)]
+pub struct StoryEvent {
+    pub at: Time,
+    /// The simulation event during which this happened.
+    pub event: EventId,
+    /// The simulation event that caused it, or [`EventId::OUTSIDE`] for an external cause.
+    pub cause: EventId,
+    /// The sender of the bus message that the node was handling, if any.
+    pub heard_from: Option<NodeNo>,
+    /// True if the node has just started and is reporting state that it loaded from disk.
+    pub is_found: bool,
+    /// The index of the command event that caused this event, if any.
+    pub typed: Option<usize>,
+    pub act: Act,
+}
+
+/// The payload of a recorded event.
+#[derive(Debug, Clone)]
+pub enum Act {
+    /// A command was entered at the terminal.
+    Typed(String),
+    /// A fault was injected or reverted.
+    Fault(Fault),
+    /// A process was started.
+    Started(NodeNo, Mode),
+    /// A process received SIGSEGV and stopped responding.
+    Crashed(NodeNo),
+    /// A process exited. The reason is `None` if it was killed from outside.
+    Ended(NodeNo, Option<Exit>),
+    /// A node rejected a command. Contains the command and the error.
+    Refused(NodeNo, String, String),
+    /// A node has stale addresses for some peers.
+    Astray {
+        node: NodeNo,
+        about: Vec<NodeNo>,
+        /// The node that now has the stale address, if any. This can be the node itself.
+        there: Option<NodeNo>,
+    },
+    /// A node made a decision or updated its view.
+    Notice(NodeNo, Notice),
+}
+
+impl StoryEvent {
+    /// Returns true unless the event only updates a node's view of the cluster.
+    #[must_use]
+    pub fn matters(&self) -> bool {
+        !matches!(self.act, Act::Notice(_, notice) if notice.is_view_notice())
+    }
+}
+
+impl Act {
+    /// Converts an observer record into an event, if it is of a kind that stories keep.
+    pub(crate) fn of(what: &RecordPayload<'_>) -> Option<Act> {
+        Some(match *what {
+            RecordPayload::Fault(fault) => Act::Fault(fault.clone()),
+            RecordPayload::Started { node, mode, .. } => Act::Started(node, mode),
+            RecordPayload::Crashed { node } => Act::Crashed(node),
+            RecordPayload::Ended { node, exit, .. } => Act::Ended(node, exit),
+            RecordPayload::Notice { notice: Notice::AllTold, .. } => return None,
+            RecordPayload::Notice { node, notice } => Act::Notice(node, notice),
+            _ => return None,
+        })
+    }
+
+    /// Returns true if a process starts, crashes or exits.
+    #[must_use]
+    pub fn ends_or_begins(&self) -> bool {
+        matches!(self, Act::Started(..) | Act::Crashed(_) | Act::Ended(..))
+    }
+
+    /// Returns true if a process crashes or exits.
+    #[must_use]
+    pub fn ends(&self) -> bool {
+        self.ends_or_begins() && !matches!(self, Act::Started(..))
+    }
+
+    /// Returns the node on which the event occurred, if any.
+    #[must_use]
+    pub fn node(&self) -> Option<NodeNo> {
+        match *self {
+            Act::Typed(_) | Act::Fault(_) => None,
+            Act::Started(node, _)
+            | Act::Crashed(node)
+            | Act::Ended(node, _)
+            | Act::Refused(node, ..)
+            | Act::Astray { node, .. }
+            | Act::Notice(node, _) => Some(node),
+        }
+    }
+
+    /// Returns true if the event may change the set of served slots.
+    pub(crate) fn may_change_service(&self) -> bool {
+        self.what().is_some_and(|what| served::may_change(&what))
+    }
+
+    /// Applies the event to a view.
+    pub fn apply_to(&self, view: &mut View) {
+        if let Some(what) = self.what() {
+            view.absorb(&what);
+        }
+    }
+
+    /// Reconstructs the observer record. Process IDs and incarnations are not stored and come back
+    /// as zero.
+    fn what(&self) -> Option<RecordPayload<'_>> {
+        let (pid, incarnation) = (0, 0);
+        Some(match *self {
+            Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } => return None,
+            Act::Fault(ref fault) => RecordPayload::Fault(fault),
+            Act::Started(node, mode) => RecordPayload::Started { node, mode, pid, incarnation },
+            Act::Crashed(node) => RecordPayload::Crashed { node },
+            Act::Ended(node, exit) => RecordPayload::Ended { node, pid, exit },
+            Act::Notice(node, notice) => RecordPayload::Notice { node, notice },
+        })
+    }
+}

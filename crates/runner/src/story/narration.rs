@@ -1,0 +1,206 @@
+//! Formats node names, slots, numbers and durations for use in sentences.
+
+use std::fmt::Write as _;
+
+use sim_engine::network::NodeNo;
+use sim_scenario::roster::Roster;
+use sim_store::slot::{SLOTS, SlotSet};
+use sim_store::time::{Millis, Span};
+
+/// Longer lists of nodes are replaced by a count.
+const NAMED_MAX: usize = 4;
+/// Slot sets with more ranges than this are replaced by a count.
+const RUNS_MAX: usize = 3;
+
+/// Display names for nodes, with their common address prefix removed.
+#[derive(Debug, Clone)]
+pub struct Names {
+    names: Vec<String>,
+    /// The removed prefix, which may be empty.
+    pub shared: String,
+}
+
+impl Names {
+    /// Computes the display names of a scenario's nodes.
+    #[must_use]
+    pub fn of(roster: &Roster) -> Names {
+        let names = roster.names();
+        let first = names.first().map_or("", String::as_str);
+        let is_shared = |end: &usize| names.iter().all(|name| name.starts_with(&first[..*end]));
+        let ends = first.match_indices(['.', ':']).map(|(at, _)| at + 1);
+        let shared = ends.take_while(is_shared).last().filter(|_| names.len() > 1).unwrap_or(0);
+        let shared = first[..shared].to_owned();
+        let names = names.iter().map(|name| name[shared.len()..].to_owned()).collect();
+        Names { names, shared }
+    }
+
+    #[must_use]
+    pub fn of_node(&self, node: NodeNo) -> &str {
+        self.names.get(node.index()).map_or("?", String::as_str)
+    }
+
+    /// Formats a list such as `7000, 7001 and 7002`, or a count such as `27 nodes` if the list is
+    /// long.
+    #[must_use]
+    pub fn list(&self, nodes: &[NodeNo]) -> String {
+        if nodes.len() > NAMED_MAX {
+            return format!("{} nodes", nodes.len());
+        }
+        self.all(nodes, "and")
+    }
+
+    /// Lists every node, with `word` as the conjunction before the last one.
+    #[must_use]
+    pub fn all(&self, nodes: &[NodeNo], word: &str) -> String {
+        let mut text = String::new();
+        for (at, &node) in nodes.iter().enumerate() {
+            let comma = match at {
+                0 => String::new(),
+                _ if at + 1 == nodes.len() => format!(" {word} "),
+                _ => ", ".to_owned(),
+            };
+            // Writing to a string cannot fail.
+            let _ = write!(text, "{comma}{}", self.of_node(node));
+        }
+        text
+    }
+}
+
+/// Selects the singular or plural form for `count`.
+#[must_use]
+pub(in crate::story) fn verb(
+    count: usize,
+    one: &'static str,
+    several: &'static str,
+) -> &'static str {
+    if count == 1 { one } else { several }
+}
+
+/// Formats a duration, such as `1.8 ms`, `907 ms`, `4.42 s` or `5 min 6 s`.
+#[must_use]
+pub fn duration(span: Span) -> String {
+    const SECOND: u64 = 1_000_000;
+    match span.as_micros() {
+        us if us < 1_000 => format!("{us} us"),
+        us if us < 10_000 => decimal(us / 100, 10, "ms"),
+        us if us < SECOND => format!("{} ms", us / 1_000),
+        us if us < 60 * SECOND => decimal(us / 10_000, 100, "s"),
+        us if us < 3_600 * SECOND => whole(us / SECOND, 60, "min", "s"),
+        us => whole(us / SECOND / 60, 60, "h", "min"),
+    }
+}
+
+/// Formats a count of tenths or hundredths as a decimal without trailing zeros.
+fn decimal(number: u64, scale: u64, unit: &str) -> String {
+    let digits = if scale == 10 { 1 } else { 2 };
+    let text = format!("{}.{:0digits$}", number / scale, number % scale);
+    format!("{} {unit}", text.trim_end_matches('0').trim_end_matches('.'))
+}
+
+fn whole(number: u64, scale: u64, large: &str, small: &str) -> String {
+    match number % scale {
+        0 => format!("{} {large}", number / scale),
+        rest => format!("{} {large} {rest} {small}", number / scale),
+    }
+}
+
+/// Like [`duration`], for a value in milliseconds.
+#[must_use]
+pub(super) fn millis(millis: Millis) -> String {
+    duration(Span::millis(u64::try_from(millis.0).unwrap_or(0)))
+}
+
+/// Formats slot ranges, such as `0-5461` or `5 and 7-9`. Scattered slots are counted instead, as in
+/// `312 slots`.
+#[must_use]
+pub fn slots(slots: &SlotSet) -> String {
+    let runs: Vec<String> = slots
+        .runs()
+        .map(|(first, last)| match first == last {
+            true => first.to_string(),
+            false => format!("{first}-{last}"),
+        })
+        .collect();
+    match runs.as_slice() {
+        [] => "no slots".to_owned(),
+        [one] => one.clone(),
+        [all @ .., last] if runs.len() <= RUNS_MAX => format!("{} and {last}", all.join(", ")),
+        _ => format!("{} slots", slots.len()),
+    }
+}
+
+/// Formats slots as a noun phrase, such as `slot 5`, `slots 0-5461` or `312 slots`.
+#[must_use]
+pub fn the_slots(set: &SlotSet) -> String {
+    match (slots(set), set.len()) {
+        (text, _) if text.ends_with("slots") => text,
+        (_, SLOTS) => "all slots".to_owned(),
+        (text, 1) => format!("slot {text}"),
+        (text, _) => format!("slots {text}"),
+    }
+}
+
+/// Formats a number with thousands separators, such as `4,096`.
+#[must_use]
+pub fn count(number: impl ToString) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (at, digit) in digits.chars().enumerate() {
+        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::slot::Slot;
+
+    #[test]
+    fn durations_are_truncated_to_readable_units() {
+        let cases = [
+            (250, "250 us"),
+            (1_840, "1.8 ms"),
+            (907_999, "907 ms"),
+            (2_000_000, "2 s"),
+            (4_424_000, "4.42 s"),
+            (306_000_000, "5 min 6 s"),
+            (7_260_000_000, "2 h 1 min"),
+        ];
+        for (us, text) in cases {
+            assert_eq!(duration(Span(us)), text);
+        }
+    }
+
+    #[test]
+    fn scattered_slots_are_counted() {
+        let set = |numbers: &[u16]| {
+            let mut set = SlotSet::default();
+            numbers.iter().for_each(|&number| set.insert(Slot::new(number).unwrap()));
+            set
+        };
+        assert_eq!(the_slots(&set(&[5])), "slot 5");
+        assert_eq!(the_slots(&set(&[5, 7, 8])), "slots 5 and 7-8");
+        assert_eq!(the_slots(&set(&[5, 7, 9, 11])), "4 slots");
+    }
+
+    #[test]
+    fn count_has_thousands_separators() {
+        assert_eq!([0, 999, 3_125, 1_234_567].map(count), ["0", "999", "3,125", "1,234,567"]);
+    }
+
+    #[test]
+    fn common_address_prefix_is_removed() {
+        let mut roster = Roster::default();
+        for address in ["10.0.0.1:6379", "10.0.0.2:6379", "10.0.0.3:6379"] {
+            roster.add(address.parse().unwrap()).unwrap();
+        }
+        let names = Names::of(&roster);
+        assert_eq!((names.shared.as_str(), names.of_node(NodeNo(1))), ("10.0.0.", "2:6379"));
+        let nodes: Vec<NodeNo> = (0..3).map(NodeNo).collect();
+        assert_eq!(names.list(&nodes), "1:6379, 2:6379 and 3:6379");
+    }
+}

@@ -1,0 +1,108 @@
+//! Facts about events that are known only after the run, such as which failure reports were counted
+//! and which commands had an effect.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::story::{Act, Story};
+use sim_engine::network::NodeNo;
+use sim_engine::world::View;
+use sim_engine::world::served::{PausedMasters, served};
+use sim_engine::world::view::NodeView;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::{FailEvidence, NodeRole};
+use sim_store::id::NodeIx;
+use sim_store::slot::{SLOTS, SlotSet};
+use sim_store::time::{EventId, Time};
+
+/// The results of a first pass over a story. Events are identified by their indices.
+#[derive(Debug, Default)]
+pub(in crate::story) struct Hindsight {
+    /// The first fault or effective command after the cluster began serving.
+    pub(in crate::story) first: usize,
+    /// The failure reports that counted towards the first FAIL of a master, each with the quorum.
+    pub(super) counted: BTreeMap<usize, u32>,
+    /// The events that first marked a master as FAIL. The value is true if the triggering report
+    /// had been received before.
+    pub(super) deciding: BTreeMap<usize, bool>,
+    /// The simulation events in which replicas were promoted.
+    pub(super) promotions: BTreeSet<EventId>,
+    /// The commands that had an effect on a node.
+    pub(super) commands: BTreeSet<usize>,
+}
+
+/// The event index of each failure report, keyed by receiver, failing node and reporter.
+type Reports = BTreeMap<(NodeNo, NodeIx, NodeIx), usize>;
+
+impl Hindsight {
+    pub(in crate::story) fn of(story: &Story<'_>) -> Hindsight {
+        let mut hindsight = Hindsight::default();
+        let mut reports = Reports::new();
+        let mut view = story.initial_view().clone();
+        let mut begun = story.plan.formation.map(|_| 0);
+        for (at, event) in story.turns.iter().enumerate() {
+            hindsight.commands.extend(event.typed);
+            if let Act::Notice(node, notice) = event.act {
+                match notice {
+                    Notice::Reported { about, by } => {
+                        reports.insert((node, about, by), at);
+                    }
+                    Notice::Promoted { .. } => {
+                        hindsight.promotions.insert(event.event);
+                    }
+                    Notice::Fail { about, by: FailEvidence::Majority { reporters, needed } }
+                        if is_first(&view, node, about) =>
+                    {
+                        let by = story.named(reporters);
+                        let counted = by.iter().filter_map(|&by| reports.get(&(node, about, by)));
+                        let is_new = |&&it: &&usize| story.turns[it].event == event.event;
+                        hindsight.deciding.insert(at, !counted.clone().any(|it| is_new(&it)));
+                        let before = counted.filter(|it| !is_new(it));
+                        hindsight.counted.extend(before.map(|&it| (it, needed)));
+                    }
+                    _ => {}
+                }
+            }
+            event.act.apply_to(&mut view);
+            let may_serve = matches!(
+                event.act,
+                Act::Notice(_, Notice::State { ok: true, .. } | Notice::Slots { .. })
+            );
+            if begun.is_none() && may_serve {
+                let all = served(&view, &PausedMasters::new(), event.at).len() == SLOTS;
+                begun = all.then_some(at + 1);
+            }
+        }
+        hindsight.first = hindsight.first_action(story, begun.unwrap_or(0));
+        hindsight
+    }
+
+    /// Returns the time of the first fault or command, or the end of the run if there was none.
+    pub(in crate::story) fn zero(&self, story: &Story<'_>) -> Time {
+        story.turns.get(self.first).map_or(story.ended, |event| event.at)
+    }
+
+    fn first_action(&self, story: &Story<'_>, begun: usize) -> usize {
+        let is_action = |at: &usize| match story.turns[*at].act {
+            Act::Typed(_) => self.commands.contains(at),
+            Act::Fault(_) | Act::Started(..) | Act::Crashed(_) | Act::Ended(..) => true,
+            Act::Refused(..) | Act::Astray { .. } => false,
+            Act::Notice(_, notice) => matches!(notice, Notice::Ordered(_)),
+        };
+        (begun..story.turns.len()).find(is_action).unwrap_or(story.turns.len())
+    }
+}
+
+/// Returns the slots that `owner` has in a node's view.
+pub(in crate::story) fn slots_of(node_view: &NodeView, owner: NodeIx) -> SlotSet {
+    let mut slots = SlotSet::default();
+    let runs = node_view.slots().runs().iter();
+    runs.filter(|run| run.owner == owner).for_each(|run| slots.insert_run(run.first, run.last));
+    slots
+}
+
+/// Returns true if `about` is a master that no running node has marked as FAIL yet.
+fn is_first(view: &View, node: NodeNo, about: NodeIx) -> bool {
+    let mut others = view.nodes().filter(|(_, node_view)| node_view.is_responsive());
+    view.node(node).role_of(about) == NodeRole::Master
+        && !others.any(|(_, node_view)| node_view.marks_failed(about))
+}

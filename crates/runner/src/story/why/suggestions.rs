@@ -1,0 +1,210 @@
+//! Suggests questions about the main events of a run.
+
+use crate::story::why::Explainer;
+use crate::story::why::absence::{Absence, absences};
+use crate::story::{Act, Story};
+use sim_engine::network::NodeNo;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::{FailEvidence, NodeRole};
+use sim_store::time::{Span, Time};
+
+/// The maximum number of suggestions, not counting invariant violations.
+const PROMPTS_MAX: usize = 12;
+/// The maximum number of suggestions of one kind.
+const PER_KIND_MAX: usize = 3;
+
+/// A suggested question.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Prompt {
+    /// The time of the event that the question is about.
+    pub at: Time,
+    /// A description of that event.
+    pub what: String,
+    pub question: String,
+}
+
+/// Returns questions about the main events of a run, in chronological order.
+#[must_use]
+pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
+    let explainer = Explainer::new(story);
+    let mut all = Vec::new();
+    for find in [
+        Explainer::losses,
+        Explainer::not_replaced,
+        Explainer::takeovers,
+        Explainer::failures,
+        Explainer::outages,
+        Explainer::failed_migrations,
+        Explainer::lost_masters,
+        Explainer::demotions,
+        Explainer::refusals,
+    ] {
+        let mut found: Vec<Prompt> = find(&explainer);
+        found.truncate(PER_KIND_MAX);
+        all.extend(found);
+    }
+    all.truncate(PROMPTS_MAX);
+    for violation in &story.breaches {
+        let question = format!("broken {}", violation.invariant);
+        all.push(Prompt { at: violation.at, what: violation.way.to_owned(), question });
+    }
+    all.sort_by_key(|prompt| prompt.at);
+    all
+}
+
+impl Explainer<'_> {
+    /// Builds a prompt for each event that `ask` accepts, skipping duplicate questions.
+    fn collect_prompts(&self, ask: impl Fn(usize, &Act) -> Option<(String, String)>) -> Vec<Prompt> {
+        let mut found: Vec<Prompt> = Vec::new();
+        for at in self.hindsight.first..self.story.turns.len() {
+            let event = &self.story.turns[at];
+            if let Some((what, question)) = ask(at, &event.act).filter(|_| !event.is_found)
+                && found.iter().all(|other| other.question != question)
+            {
+                found.push(Prompt { at: event.at, what, question });
+            }
+        }
+        found
+    }
+
+    fn failures(&self) -> Vec<Prompt> {
+        self.collect_prompts(|_, act| match act {
+            Act::Notice(_, Notice::Fail { about, by: FailEvidence::Majority { .. } }) => {
+                let name = self.names.of_node(self.story.node(*about)?);
+                Some((format!("{name} is marked as FAIL"), format!("why did {name} fail?")))
+            }
+            _ => None,
+        })
+    }
+
+    fn takeovers(&self) -> Vec<Prompt> {
+        self.collect_prompts(|_, act| match act {
+            Act::Notice(successor, Notice::Promoted { over, .. }) => {
+                let (successor, over) = (self.names.of_node(*successor), self.story.node(*over)?);
+                let what = format!("{successor} takes over from {}", self.names.of_node(over));
+                Some((what, format!("why did {successor} take over?")))
+            }
+            _ => None,
+        })
+    }
+
+    fn outages(&self) -> Vec<Prompt> {
+        let view = self.view_before(self.hindsight.first);
+        let has_slots = |node: NodeNo| {
+            let node_view = view.node(node);
+            node_view.name().is_some_and(|name| node_view.owns_slots(name))
+        };
+        let mut found = self.collect_prompts(|_, act| {
+            let what = match act {
+                Act::Notice(node, Notice::State { ok: false, .. }) => {
+                    format!("{} refuses clients", self.names.of_node(*node))
+                }
+                // A restarted master initially refuses clients without emitting a state notice.
+                Act::Started(node, _) if has_slots(*node) => {
+                    format!(
+                        "{} restarts and initially refuses clients",
+                        self.names.of_node(*node)
+                    )
+                }
+                _ => return None,
+            };
+            Some((what, "why did the cluster fail?".to_owned()))
+        });
+        found.truncate(1);
+        found
+    }
+
+    fn failed_migrations(&self) -> Vec<Prompt> {
+        let mut found = self.collect_prompts(|_, act| match act {
+            Act::Notice(_, Notice::SlotMigration { to, begins: false, .. }) => {
+                let to = self.names.of_node(self.story.node(*to)?);
+                let what = format!("{to} fails to import slots");
+                Some((what, "why did the migration fail?".to_owned()))
+            }
+            _ => None,
+        });
+        found.truncate(1);
+        found
+    }
+
+    fn demotions(&self) -> Vec<Prompt> {
+        self.collect_prompts(|at, act| match act {
+            Act::Notice(node, Notice::Role { of, role: NodeRole::Replica(_) })
+                if self.story.node(*of) == Some(*node) =>
+            {
+                let view = self.view_before(self.hindsight.first.min(at));
+                let was_master = view.node(*node).role() == NodeRole::Master;
+                let name = self.names.of_node(*node);
+                let suggestion = (format!("{name} is a replica"), format!("why is {name} a replica?"));
+                was_master.then_some(suggestion)
+            }
+            _ => None,
+        })
+    }
+
+    fn refusals(&self) -> Vec<Prompt> {
+        let mut found = self.collect_prompts(|_, act| match act {
+            Act::Refused(node, command, error) if error.starts_with("CLUSTERDOWN") => {
+                let question = format!("{} refused {command}", self.names.of_node(*node));
+                let is_short = question.len() < 40 && !question.contains(['"', '\'']);
+                is_short.then(|| (format!("a client gets {error}"), question))
+            }
+            _ => None,
+        });
+        found.truncate(1);
+        found
+    }
+
+    fn lost_masters(&self) -> Vec<Prompt> {
+        self.collect_prompts(|at, act| match act {
+            Act::Astray { node, about, .. } => {
+                let master = self.master_of(*node, at)?;
+                let name = self.names.of_node(*node);
+                let question = format!("not {name} info master_link_status = up");
+                let what = format!("{name} cannot find its master");
+                about.contains(&master).then_some((what, question))
+            }
+            _ => None,
+        })
+    }
+
+    /// Suggests questions about masters that were absent but not replaced.
+    fn not_replaced(&self) -> Vec<Prompt> {
+        let (story, first) = (self.story, self.hindsight.first);
+        let view = self.view_before(first);
+        let masters =
+            view.nodes().filter(|(_, node_view)| node_view.name().is_some_and(|it| node_view.owns_slots(it)));
+        let ask = |(master, node_view): (_, &sim_engine::world::view::NodeView)| {
+            let has_failed = story.turns[first..].iter().any(|event| match event.act {
+                Act::Notice(_, Notice::Fail { about, .. }) => Some(about) == node_view.name(),
+                _ => false,
+            });
+            let matters = |absence: &Absence| {
+                has_failed || !absence.is_cut && absence.length(story.ended) >= Span::secs(1)
+            };
+            let absences = absences(story, master, first..story.turns.len());
+            let absence = absences.into_iter().find(matters)?;
+            let is_replaced = story.turns.iter().any(|event| match event.act {
+                Act::Notice(_, Notice::Promoted { over, .. }) => Some(over) == node_view.name(),
+                _ => false,
+            });
+            let name = self.names.of_node(master);
+            (!is_replaced).then(|| Prompt {
+                at: absence.from,
+                what: format!("{name} is unreachable and is not replaced"),
+                question: format!("why was {name} not replaced?"),
+            })
+        };
+        masters.filter_map(ask).collect()
+    }
+
+    fn losses(&self) -> Vec<Prompt> {
+        let all = self.story.workloads.iter().flat_map(|clients| &clients.losses);
+        let ask = |loss: &sim_engine::workload::Loss| Prompt {
+            at: loss.acknowledged.map_or(self.zero, |(at, _)| at),
+            what: "an acknowledged write is lost".to_owned(),
+            question: format!("lost {}", loss.key),
+        };
+        all.take(1).map(ask).collect()
+    }
+}

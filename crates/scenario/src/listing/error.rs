@@ -1,0 +1,143 @@
+//! Errors in a listing.
+
+use crate::listing::TextRange;
+use sim_store::id::NodeId;
+use sim_store::slot::SlotSet;
+
+/// An error in a listing, with its location.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ListingError {
+    pub problem: ListingErrorKind,
+    pub place: TextRange,
+    /// A related location and its label.
+    pub see: Option<(TextRange, &'static str)>,
+}
+
+/// The kind of error in a listing.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ListingErrorKind {
+    #[error("the file is empty")]
+    Empty,
+    /// The text is an error reply. Holds an explanation and a hint.
+    #[error("no nodes found: {0}")]
+    Refused(&'static str, &'static str),
+    #[error("no nodes found in the listing")]
+    NoNodes,
+    /// The text is the output of a different command.
+    #[error("no nodes found: this is output from {0}")]
+    OtherCommand(&'static str),
+    #[error("unrecognised line in the listing")]
+    NoNode,
+    #[error("truncated node entry")]
+    CutOff(&'static str),
+    #[error("incomplete listing")]
+    Gap,
+    /// Node.js's `console.log` abbreviated deeply nested values to `[Array]` or `[Object]`.
+    #[error("`console.log` omitted some nodes")]
+    Folded,
+    #[error("invalid node ID")]
+    NoId,
+    #[error("ambiguous abbreviated node ID")]
+    SeveralIds,
+    #[error("unexpected value in CLUSTER SHARDS output")]
+    NoShard,
+    #[error("invalid node address")]
+    NoAddress,
+    #[error("invalid node flags")]
+    NoFlags,
+    #[error("invalid number")]
+    NoNumber,
+    #[error("invalid link state")]
+    NoLinkState,
+    #[error("invalid slot range")]
+    NoSlots,
+    #[error("incomplete listing: the master of this replica is missing")]
+    NoMaster,
+    #[error("slots {0} to {1} have no owner")]
+    Uncovered(u16, u16),
+    #[error("this node does not know its own address")]
+    Homeless,
+    /// The queried node has no address for this node, which owns these slots.
+    #[error("the queried node has no address for {id}{slots}", id = short(.0), slots = unserved(.1))]
+    LostAddress(NodeId, Box<SlotSet>),
+    #[error("two nodes have the same address")]
+    SameAddress,
+    #[error("the listing mixes two different clusters")]
+    TwoClusters,
+}
+
+/// Abbreviates an ID as redis-cli does.
+fn short(id: &NodeId) -> String {
+    format!("{}...", &id.to_string()[..8])
+}
+
+fn unserved(slots: &SlotSet) -> String {
+    let run = |(first, last): (sim_store::slot::Slot, sim_store::slot::Slot)| match first == last {
+        true => first.number().to_string(),
+        false => format!("{}-{}", first.number(), last.number()),
+    };
+    let runs: Vec<String> = slots.runs().map(run).collect();
+    match runs.is_empty() {
+        true => String::new(),
+        false => format!(", so it cannot route slots {}", runs.join(", ")),
+    }
+}
+
+impl ListingErrorKind {
+    /// Returns the label for the underlined text.
+    #[must_use]
+    pub fn expected(&self) -> String {
+        let text = match self {
+            ListingErrorKind::CutOff(missing) => return format!("expected {missing}"),
+            ListingErrorKind::Empty | ListingErrorKind::NoNodes | ListingErrorKind::OtherCommand(_) | ListingErrorKind::Refused(..) => {
+                "expected the output of CLUSTER NODES"
+            }
+            ListingErrorKind::SeveralIds => "matches more than one node",
+            ListingErrorKind::NoShard => "expected `slots`, `nodes`, `id`, `port`, …",
+            ListingErrorKind::NoNode => "expected a node entry: ID, address, flags, master, …",
+            ListingErrorKind::Gap => "lines were omitted here",
+            ListingErrorKind::Folded => "expected node entries",
+            ListingErrorKind::NoId => "expected 40 hexadecimal digits",
+            ListingErrorKind::NoAddress => "expected an address and a port, such as `10.0.0.1:6379`",
+            ListingErrorKind::NoFlags => "expected `master`, `slave`, `myself`, `fail`, …",
+            ListingErrorKind::NoNumber => "expected an integer",
+            ListingErrorKind::NoLinkState => "expected `connected` or `disconnected`",
+            ListingErrorKind::NoSlots => "expected slots from 0 to 16383, such as `0-5460`",
+            ListingErrorKind::NoMaster => "the master's ID is not listed",
+            ListingErrorKind::Uncovered(..) => "the listing ends here",
+            ListingErrorKind::Homeless => "expected an address before the port",
+            ListingErrorKind::LostAddress(..) => "expected an address and a port",
+            ListingErrorKind::SameAddress => "used again here",
+            ListingErrorKind::TwoClusters => {
+                "these slots are also owned by another node"
+            }
+        };
+        text.to_owned()
+    }
+
+    /// Returns a suggestion for how to fix the error.
+    #[must_use]
+    pub fn hint(&self) -> Option<&'static str> {
+        match self {
+            ListingErrorKind::Empty | ListingErrorKind::NoNodes | ListingErrorKind::OtherCommand(_) => Some(
+                "use the output of `redis-cli -h ADDRESS -p PORT cluster nodes`; CLUSTER \
+                    SHARDS, CLUSTER SLOTS and `redis-cli --cluster check` also work",
+            ),
+            ListingErrorKind::Refused(_, hint) => Some(hint),
+            ListingErrorKind::Folded => Some("print the reply with `console.log(JSON.stringify(reply))`"),
+            ListingErrorKind::LostAddress(..) => {
+                Some("fill in the address, or add the listing of a node that knows it")
+            }
+            ListingErrorKind::NoNode => Some("delete the line if it is not part of the listing"),
+            ListingErrorKind::CutOff(_) | ListingErrorKind::Gap | ListingErrorKind::NoMaster => Some("copy the complete output"),
+            ListingErrorKind::Uncovered(..) => {
+                Some("copy the complete output; if it is complete, the cluster is already down")
+            }
+            ListingErrorKind::Homeless => {
+                Some("fill in the address, or use the listing of another node")
+            }
+            ListingErrorKind::TwoClusters => Some("remove the nodes of one of the clusters"),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,257 @@
+//! Classifies the text around a listing: prompts, comments, headings and the output of other
+//! commands.
+
+use crate::listing::host::ListedHost;
+use crate::listing::lines::TextLine;
+use crate::listing::{ListingErrorKind, entry, ids};
+
+/// The classification of a line that does not describe a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum NoiseLine {
+    /// An empty line, or a known message from another program.
+    Blank,
+    /// A command, prompt or heading, which may start another node's listing.
+    Boundary,
+    /// An ellipsis that marks omitted lines.
+    Gap,
+    /// Output of the named command.
+    Output(&'static str),
+    /// An error from the server or from redis-cli.
+    Refusal(ListingErrorKind),
+    /// Free text, such as a comment in a ticket.
+    Prose,
+    /// An unrecognised line, possibly a fragment of a node entry.
+    Unknown,
+}
+
+const TOOL: &str = "redis-cli --cluster";
+
+/// Line prefixes that identify the output of other commands.
+const OUTPUTS: [(&str, &str); 15] = [
+    ("cluster_", "CLUSTER INFO"),
+    ("total_cluster_", "CLUSTER INFO"),
+    ("slots:", TOOL),
+    ("replicates ", TOOL),
+    ("[OK]", TOOL),
+    ("[ERR]", TOOL),
+    ("[WARNING]", TOOL),
+    (">>> ", TOOL),
+    ("*** ", TOOL),
+    ("Master[", TOOL),
+    ("Adding replica ", TOOL),
+    ("Can I set the above", TOOL),
+    ("Waiting for the cluster", TOOL),
+    ("Moving slot ", TOOL),
+    ("Set as ", TOOL),
+];
+
+/// Prefixes of lines that are safe to ignore, such as comments and messages from ssh or kubectl.
+const REMARKS: [&str; 23] = [
+    "#",
+    "//",
+    "$",
+    "```",
+    "~~~",
+    "vars ",
+    "Warning:",
+    "Defaulted container",
+    "Defaulting ",
+    "OK",
+    "AUTH failed",
+    "Unable to use a TTY",
+    "exit",
+    "logout",
+    "Connection to ",
+    "Last login",
+    "command terminated",
+    "Could not connect",
+    "If you don't see",
+    // Ansible
+    "TASK [",
+    "PLAY [",
+    "PLAY RECAP",
+    "RUNNING HANDLER [",
+];
+
+/// Known error replies, each with the substring to match, an explanation and a hint.
+const REFUSALS: [(&str, &str, &str); 6] = [
+    ("NOAUTH", "the server requires a password", "pass the password with `redis-cli -a PASSWORD`"),
+    (
+        "WRONGPASS",
+        "the server rejected the password",
+        "pass the credentials with `redis-cli --user NAME -a PASSWORD`",
+    ),
+    ("cluster support disabled", "the server is not in cluster mode", "run the command against a cluster node"),
+    ("Could not connect", "redis-cli could not connect to the server", "set the server's address with `-h` and `-p`"),
+    (
+        "nknown subcommand",
+        "the server does not support the command",
+        "use `cluster nodes`, which all versions support",
+    ),
+    ("NOPERM", "the user is not allowed to run the command", "connect as a user with permission to run `cluster nodes`"),
+];
+
+/// Classifies a line that contains no node entry.
+pub(super) fn classify(line: TextLine<'_>) -> NoiseLine {
+    let text = line.text.trim_matches(|c: char| c.is_whitespace() || matches!(c, '"' | '\''));
+    if matches!(text, "..." | "\u{2026}" | "[...]" | "[snip]") {
+        return NoiseLine::Gap;
+    }
+    if !text.contains(char::is_alphanumeric) {
+        return NoiseLine::Blank;
+    }
+    if let Some((_, why, hint)) = REFUSALS.iter().find(|(part, ..)| text.contains(part)) {
+        return NoiseLine::Refusal(ListingErrorKind::Refused(why, hint));
+    }
+    if is_log_line(text) {
+        return NoiseLine::Output("the server log");
+    }
+    if text.contains(" keys | ") || text.contains(" keys per slot") {
+        return NoiseLine::Output("redis-cli --cluster info");
+    }
+    let output = OUTPUTS.iter().find(|(beginning, _)| text.starts_with(beginning));
+    if let Some((_, command)) = output {
+        return NoiseLine::Output(command);
+    }
+    if is_boundary(text) {
+        return NoiseLine::Boundary;
+    }
+    if is_field(text) {
+        return NoiseLine::Output("INFO");
+    }
+    let is_comment = REMARKS.iter().any(|beginning| text.starts_with(beginning));
+    if is_comment || is_timing(text) || is_markup(text) || is_wrapping(text) {
+        return NoiseLine::Blank;
+    }
+    if is_prose(text) { NoiseLine::Prose } else { NoiseLine::Unknown }
+}
+
+/// Returns true if the line is surrounding text that cannot be part of a reply.
+pub(super) fn is_around(text: &str) -> bool {
+    let is_known = |beginning: &str| text.starts_with(beginning);
+    OUTPUTS.iter().any(|(beginning, _)| is_known(beginning) && *beginning != "slots:")
+        || REMARKS.iter().any(|beginning| is_known(beginning))
+        || is_timing(text)
+        || is_boundary(text) && !text.ends_with(':') && !text.ends_with("=>")
+}
+
+/// Returns true for the `M:` and `S:` prefixes of node entries in `redis-cli --cluster check`.
+pub(super) fn is_check(before: &str) -> bool {
+    matches!(before, "M:" | "S:")
+}
+
+/// Matches the elapsed time that redis-cli prints, such as `(0.53s)`.
+fn is_timing(text: &str) -> bool {
+    let inside = text.strip_prefix('(').and_then(|text| text.strip_suffix("s)"));
+    inside.is_some_and(|number| number.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.'))
+}
+
+/// Matches Jira markup such as `{noformat}` or `{code:bash}`.
+fn is_markup(text: &str) -> bool {
+    let inside = text.strip_prefix('{').and_then(|text| text.strip_suffix('}'));
+    inside.is_some_and(|text| {
+        text.starts_with(char::is_alphabetic) && !text.contains(|c: char| "{}'\", ".contains(c))
+    })
+}
+
+/// Matches the lines that Ansible prints around command output, such as `"stdout_lines": [` or
+/// `cache-1 : ok=2 changed=1 …`.
+fn is_wrapping(text: &str) -> bool {
+    let name = text.split_once("\": ").map_or("", |(name, _)| name);
+    let is_of_name = |c: char| c.is_alphanumeric() || matches!(c, '_' | '.');
+    let is_value = !name.is_empty() && name.chars().all(is_of_name);
+    is_value || text.contains(" : ok=") && text.contains(" unreachable=")
+}
+
+/// Matches the line with which Ansible starts a host's output, such as `ok: [cache-1] => {`.
+fn is_ansible_header(text: &str) -> bool {
+    let state = text.split_once(": [").map_or("", |(state, _)| state);
+    matches!(state, "ok" | "changed" | "skipping" | "included" | "failed" | "fatal")
+}
+
+/// Extracts the address from `Could not connect to Redis at 10.0.0.1:6379: Connection refused`.
+pub(super) fn unreachable(line: TextLine<'_>) -> Option<(ListedHost, u16)> {
+    let (_, after) = line.text.split_once("Could not connect to Redis at ")?;
+    let (host, port) = after.split(": ").next()?.rsplit_once(':')?;
+    Some((ListedHost::read(host).ok().flatten()?, port.trim().parse().ok()?))
+}
+
+fn is_boundary(text: &str) -> bool {
+    // A line that contains a node ID is a fragment of a node entry.
+    let has_id = || text.split_whitespace().any(|word| ids::parse_full(word).is_some());
+    let lower = text.to_ascii_lowercase();
+    let commands = ["cluster nodes", "cluster shards", "cluster slots", "-cli ", "--cluster "];
+    commands.iter().any(|command| lower.contains(command))
+        || is_headline(text)
+        || is_ansible_header(text)
+        || is_prompt(text)
+        || text.ends_with(':') && !text.starts_with(['\'', '"', '(', '{', '[']) && !has_id()
+}
+
+/// Matches headings such as `=== cache-0 ===`, `**nodes.conf**` or `==> node-1.txt <==`.
+fn is_headline(text: &str) -> bool {
+    const LINES: [char; 8] = ['=', '*', '-', '#', '~', '_', '+', '|'];
+    text.starts_with(LINES)
+        && text.ends_with(LINES)
+        && text.trim_matches(LINES).len() + 4 <= text.len()
+}
+
+/// Matches an INFO field such as `redis_version:6.2.3` or `cmdstat_config|get:calls=3`.
+fn is_field(text: &str) -> bool {
+    const PATHS: [&str; 2] = ["config_file", "executable"];
+    let (name, value) = text.split_once(':').unwrap_or_default();
+    let is_name =
+        |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"_|-".contains(&byte);
+    !name.is_empty()
+        && name.bytes().all(is_name)
+        && (!value.starts_with(['/', ' ']) || PATHS.contains(&name))
+        && !value.is_empty()
+}
+
+/// Matches a server log line such as `25:M 20 Dec 2026 17:15:21.168 * Ready to accept connections`.
+fn is_log_line(text: &str) -> bool {
+    let (pid, rest) = text.split_once(':').unwrap_or_default();
+    let mut words = rest.split(' ');
+    !pid.is_empty()
+        && pid.bytes().all(|byte| byte.is_ascii_digit())
+        && words.next().is_some_and(|role| matches!(role, "M" | "S" | "C" | "X"))
+        && words.nth(3).is_some_and(|time| time.contains(':'))
+}
+
+/// Returns true if the line has several words and none of them could belong to a node entry.
+fn is_prose(text: &str) -> bool {
+    let is_part = |word: &str| {
+        let is_slots =
+            word.starts_with(|c: char| c.is_ascii_digit() || c == '[') && word.contains('-');
+        let is_own = word.contains('@') && entry::is_endpoint(word) || word.contains("connected");
+        is_slots || is_own || ids::parse_full(word).is_some()
+    };
+    let mut words = text.split_whitespace();
+    words.clone().count() > 1 && !words.any(is_part)
+}
+
+fn is_prompt(text: &str) -> bool {
+    let first = text.split_whitespace().next().unwrap_or_default();
+    let prompt = first.split('>').next().unwrap_or_default();
+    let is_redis_prompt = first.contains('>') && entry::is_endpoint(prompt);
+    // A shell prompt, as in `[root@db1 ~]#cat nodes.conf`.
+    let is_shell_prompt = text.starts_with('[') && (text.contains("]#") || text.contains("]$"));
+    let ends = text.ends_with(['#', '$', '%', '>']);
+    is_redis_prompt || is_shell_prompt || ends
+}
+
+/// Extracts the queried host from a line such as `10.0.0.1:6379> cluster nodes` or
+/// `redis-cli -h cache-1 …`.
+pub(super) fn queried_host(line: TextLine<'_>) -> Option<ListedHost> {
+    let words = line.words();
+    let prompt = words.iter().find_map(|word| {
+        let address = word.text.split('>').next().filter(|address| *address != word.text)?;
+        let (host, port) = address.rsplit_once(':')?;
+        port.parse::<u16>().ok().and_then(|_| ListedHost::read(host).ok().flatten())
+    });
+    let option = || {
+        let at = words.iter().position(|word| word.text == "-h")?;
+        ListedHost::read(words.get(at + 1)?.text).ok().flatten()
+    };
+    prompt.or_else(option)
+}

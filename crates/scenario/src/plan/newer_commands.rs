@@ -1,0 +1,81 @@
+//! Checks the commands in a script that were added after Redis 6.2. Older nodes reject these
+//! commands, and some of them are not modelled.
+
+use std::collections::BTreeSet;
+
+use crate::diagnostic::Diagnostic;
+use crate::inquiry::QueryTarget;
+use crate::plan::{NodePlan, Plan};
+use crate::roster::Roster;
+use crate::step::{Command, CliRunMode, Step, not_modelled};
+use sim_engine::admin::split_args;
+use sim_engine::network::NodeNo;
+use sim_node::clients::command::{is_later_and_not_modelled, later};
+
+/// Returns notes for commands that a node's version lacks, and errors for commands that are not
+/// modelled.
+pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
+    let Plan { steps, roster, nodes, source, .. } = plan;
+    let mut notes = BTreeSet::new();
+    let mut errors = Vec::new();
+    for step in steps {
+        for (node, words) in sent(&step.step, roster) {
+            let Some((since, name)) = later(&words) else { continue };
+            let Some(NodePlan { config, .. }) = nodes.get(node.index()) else { continue };
+            let name = name.replace('|', " ");
+            if since.is_in(config.version.release()) {
+                if is_later_and_not_modelled(&words) {
+                    errors.push(not_modelled(&name, step.span.clone()));
+                }
+                continue;
+            }
+            let server = format!("{} {}", config.version.product(), config.version);
+            if !matches!(step.step, Step::Command(_)) {
+                // Unlike a redis-cli step, these steps cannot just print the error reply.
+                let message = format!("{server} does not support the command `{name}`");
+                let label = format!("only available {since}");
+                errors.push(Diagnostic::new(message, step.span.clone(), label));
+                continue;
+            }
+            let (location, node) = (source.location(step.span.start), roster.name(node));
+            notes.insert((
+                step.span.start,
+                format!(
+                    "{}:{}: `{name}` will fail: it is only available {since}, and {node} runs {server}",
+                    location.name, location.line
+                ),
+            ));
+        }
+    }
+    (notes.into_iter().map(|(_, note)| note).collect(), errors)
+}
+
+/// Returns the commands that a step sends, each with one of its target nodes.
+fn sent(step: &Step, roster: &Roster) -> Vec<(NodeNo, Vec<String>)> {
+    match step {
+        Step::Command(Command::RedisCli(cli)) => {
+            let node = match cli.manner {
+                CliRunMode::Direct(node) => node,
+                _ => roster.find(&cli.port().to_string()).ok(),
+            };
+            let node = node.unwrap_or(NodeNo(0));
+            let typed = cli.typed.iter().filter(|_| cli.is_session()).map(|line| {
+                let words = split_args(line.text.as_bytes()).unwrap_or_default();
+                words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect()
+            });
+            std::iter::once(cli.command().to_vec())
+                .chain(typed)
+                .map(|words| (node, words))
+                .collect()
+        }
+        Step::Send(inquiry) | Step::ExpectReply(inquiry) | Step::WaitReply(inquiry, _) => {
+            let node = match &inquiry.asked {
+                QueryTarget::Nodes(nodes) => nodes.first().copied().unwrap_or(NodeNo(0)),
+                QueryTarget::Running => NodeNo(0),
+                QueryTarget::Cluster(node) => *node,
+            };
+            vec![(node, inquiry.command_at(0).collect())]
+        }
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,218 @@
+//! Targeted fault steps for messages, crash points and disks, such as `drop 2 FAIL 7001 -> 7003`,
+//! `crash 7001 before fsync` and `tear nodes.conf 7002`.
+
+use std::net::SocketAddr;
+
+use crate::diagnostic::Diagnostic;
+use crate::plan::versions;
+use crate::step::network::{each, each_path, endpoints, groups, number_at_end, value_after_nodes};
+use crate::step::{Pattern, Step};
+use crate::suggest;
+use crate::units::{self, InvalidValue};
+use crate::words::{Cursor, Word};
+use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
+use sim_engine::world::points::{Armed, DeathKind, Point};
+use sim_engine::world::interception::{MessageMatch, Interception};
+use sim_node::Milestone;
+use sim_node::wire::packet::MessageType;
+use sim_store::rules::Version;
+use sim_store::time::Span;
+
+/// The maximum count in `drop COUNT TYPE`. A larger one is probably a typo.
+const MESSAGES_MAX: u64 = 1_000_000;
+
+/// The bus message types, named as in the CLUSTER INFO counters.
+pub(super) const MESSAGES: [(&str, MessageType); 9] = [
+    ("PING", MessageType::Ping),
+    ("PONG", MessageType::Pong),
+    ("MEET", MessageType::Meet),
+    ("FAIL", MessageType::Fail),
+    ("PUBLISH", MessageType::Publish),
+    ("AUTH-REQ", MessageType::AuthRequest),
+    ("AUTH-ACK", MessageType::AuthAck),
+    ("UPDATE", MessageType::Update),
+    ("MFSTART", MessageType::MfStart),
+];
+
+/// Returns true for the `drop COUNT TYPE` form, as opposed to `drop 10%`.
+pub(super) fn is_about_messages(cursor: &Cursor<'_>) -> bool {
+    let [first, second, ..] = cursor.ahead() else { return false };
+    let is_number = first.text.bytes().all(|byte| byte.is_ascii_digit());
+    let is_name = second.text.starts_with(char::is_alphabetic);
+    is_number && is_name && !["zone", "host"].contains(&second.text.as_str())
+}
+
+/// The keyword that matches all replication traffic between a master and its replica.
+pub(super) const REPLICATION: &str = "REPLICATION";
+
+fn message(cursor: &mut Cursor<'_>) -> Result<MessageType, Diagnostic> {
+    let word = cursor.take("a message type, such as `FAIL`")?;
+    let found = MESSAGES.iter().find(|(name, _)| *name == word.text);
+    found.map(|(_, kind)| *kind).ok_or_else(|| {
+        let message = format!("unknown message type `{}`", word.text);
+        let hint = suggest::hint(&word.text, MESSAGES.map(|(name, _)| name));
+        Diagnostic::new(message, word.span.clone(), "expected a cluster bus message type")
+            .maybe_hint(hint)
+    })
+}
+
+/// Parses `drop COUNT TYPE NODE… -> NODE…`.
+pub(super) fn drop_next(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
+    let count = |text: &str| units::count(text, 1, MESSAGES_MAX);
+    let count = cursor.value("a number of messages", count)? as u32;
+    let kind = message(cursor)?;
+    let (from, to) = endpoints(cursor, |_| false)?;
+    Ok(each_path(&from, &to, |from, to| Fault::Trap((from, to, kind.into()), Interception::Lose(count))))
+}
+
+/// Parses `hold TYPE NODE… -> NODE…`.
+pub(super) fn hold(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    let messages = match cursor.take_if(REPLICATION) {
+        Some(_) => MessageMatch::Replication,
+        None => message(cursor)?.into(),
+    };
+    let (from, to) = endpoints(cursor, |_| false)?;
+    Ok(each_path(&from, &to, |from, to| Fault::Trap((from, to, messages), Interception::Hold)))
+}
+
+/// Parses `release NODE… -> NODE…`.
+pub(super) fn release(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    let (from, to) = endpoints(cursor, |_| false)?;
+    Ok(each_path(&from, &to, Fault::Release))
+}
+
+/// Parses an interval such as `every 2s`.
+fn every(cursor: &mut Cursor<'_>) -> Result<Span, Diagnostic> {
+    cursor.keyword("every")?;
+    cursor.value("a duration", units::positive)
+}
+
+/// Parses `flap NODE… | NODE… every 2s for 30s`.
+pub(super) fn flap(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    let groups = groups(cursor, "flap", |word| word == "every")?;
+    let every = every(cursor)?;
+    cursor.keyword("for")?;
+    let lasts = cursor.value("a duration", units::positive)?;
+    if lasts < every {
+        let message = "the flapping ends before its first change";
+        let label = format!("expected at least {every}");
+        return Err(Diagnostic::new(message, cursor.last_span(), label));
+    }
+    Ok(Step::Pattern(Pattern::Flap { groups, every, lasts }))
+}
+
+/// Parses `swizzle NODE… every 1s`.
+pub(super) fn swizzle(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    let nodes = cursor.nodes(&["every"])?;
+    Ok(Step::Pattern(Pattern::Swizzle { nodes, every: every(cursor)? }))
+}
+
+/// Parses the crash point after `crash` or `power-off`: `NODE before fsync`, `NODE after vote` or
+/// `NODE before send FAIL`.
+pub(super) fn arm(cursor: &mut Cursor<'_>, death: DeathKind) -> Result<Step, Diagnostic> {
+    let node = cursor.node()?;
+    Ok(Fault::Arm(node, Armed { point: point(cursor)?, blow: death }).into())
+}
+
+fn point(cursor: &mut Cursor<'_>) -> Result<Point, Diagnostic> {
+    const WHEN: &str = "`before`, `after` or `at`";
+    let when = cursor.one_of(WHEN, &[("before", "before"), ("after", "after"), ("at", "at")])?;
+    if when == "at" {
+        let states: Vec<_> =
+            Milestone::all().into_iter().map(|state| (state.name(), Point::At(state))).collect();
+        return cursor.one_of("a slot migration state, such as `handoff`", &states);
+    }
+    if when == "after" {
+        let points = [("vote", Point::AfterVote), ("save", Point::AfterSave)];
+        return cursor.one_of("`vote` or `save`", &points);
+    }
+    let points = [
+        ("save", Point::BeforeSave),
+        ("fsync", Point::BeforeFsync),
+        ("send", Point::BeforeSend(None)),
+    ];
+    match cursor.one_of("`save`, `fsync` or `send`", &points)? {
+        Point::BeforeSend(_) if cursor.peek().is_some() => {
+            Ok(Point::BeforeSend(Some(message(cursor)?)))
+        }
+        point => Ok(point),
+    }
+}
+
+/// Parses `slow disk NODE… 200ms`.
+pub(super) fn slow(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    const TIME: &str = "an fsync time such as `200ms`";
+    cursor.keyword("disk")?;
+    let mut nodes: Vec<NodeNo> = Vec::new();
+    while nodes.is_empty() || !ends_in_duration(cursor) {
+        nodes.extend(cursor.node_or_group()?.into_iter().map(|(node, _)| node));
+        if cursor.peek().is_none() {
+            return Err(cursor.missing(TIME));
+        }
+    }
+    let takes = value_after_nodes(cursor, TIME, units::duration)?;
+    Ok(each(&nodes, |node| Fault::SlowDisk(node, takes)))
+}
+
+/// Returns true if the next word is a duration, or a final number that lacks its unit.
+fn ends_in_duration(cursor: &Cursor<'_>) -> bool {
+    let Some(Word { text, .. }) = cursor.peek() else { return false };
+    let begins = text.starts_with(|c: char| c.is_ascii_digit());
+    (begins && text.ends_with('s')) || number_at_end(cursor) == Some(text)
+}
+
+/// Parses `lose nodes.conf NODE…` or `lose disk NODE…`.
+pub(super) fn lose(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    let whole =
+        cursor.one_of("`nodes.conf` or `disk`", &[("nodes.conf", false), ("disk", true)])?;
+    let nodes = cursor.nodes(&[])?;
+    Ok(each(&nodes, if whole { Fault::LoseDisk } else { Fault::LoseConfig }))
+}
+
+/// Parses `tear nodes.conf NODE…`.
+pub(super) fn tear(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    cursor.keyword("nodes.conf")?;
+    Ok(each(&cursor.nodes(&[])?, Fault::TearConfig))
+}
+
+/// Parses `move NODE to 10.0.0.9` or `move NODE to 10.0.0.9:7005`.
+pub(super) fn relocate(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    let node = cursor.node()?;
+    cursor.keyword("to")?;
+    let to = address_of(cursor, node)?;
+    Ok(Step::Disturb(vec![Fault::Move(node, to)]))
+}
+
+/// Parses `upgrade NODE… to valkey-9.1`.
+pub(super) fn upgrade(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
+    let nodes = match cursor.take_if("all") {
+        Some(_) => cursor.roster().all().collect(),
+        None => cursor.nodes(&["to"])?,
+    };
+    cursor.keyword("to")?;
+    let word = cursor.take("a version")?;
+    let resolved = Version::resolve(&word.text)
+        .map_err(|error| versions::unknown(&error, word.span.clone()))?;
+    cursor.add_note(resolved.note);
+    Ok(Step::Upgrade(nodes, resolved.version))
+}
+
+/// Parses a node's new address. If the port is omitted, the node keeps its current one.
+pub(super) fn address_of(cursor: &mut Cursor<'_>, node: NodeNo) -> Result<SocketAddr, Diagnostic> {
+    let own_port = cursor.roster().address(node).port();
+    cursor.value("an address such as `10.0.0.9`", |text| address(text, own_port))
+}
+
+fn address(text: &str, port: u16) -> Result<SocketAddr, InvalidValue> {
+    /// The highest port that leaves room for the bus port, which is 10000 higher (§1.1).
+    const PORT_MAX: u16 = u16::MAX - 10_000;
+    let (ip, port) = match text.parse::<SocketAddr>() {
+        Ok(address) => (units::address(&address.ip().to_string())?, address.port()),
+        Err(_) => (units::address(text)?, port),
+    };
+    if (1..=PORT_MAX).contains(&port) {
+        return Ok(SocketAddr::new(ip, port));
+    }
+    Err(InvalidValue { problem: format!("the port must be between 1 and {PORT_MAX}"), hint: None })
+}

@@ -1,0 +1,120 @@
+//! The released names of methods that have been renamed. Nothing in the workspace calls them.
+
+use sim_engine::network::NodeNo;
+use sim_scenario::diagnostic::Rejected;
+use sim_store::rules::Version;
+use sim_store::time::Span;
+use sim_store::renamed_methods;
+
+use crate::diagnosis::Diagnosis;
+use crate::fuzz::Signature;
+use crate::fuzz::campaign::{Campaign, Finding, ShrinkCache, ShrinkProgress};
+use crate::fuzz::cause::{RuleChange, ViolationCause};
+use crate::fuzz::kind::{FaultKind, FaultSource};
+use crate::fuzz::known::Weakness;
+use crate::fuzz::tally::Tally;
+use crate::whatif::{SortedSample, Trial, TrialRunner, WhatifQuestion};
+use crate::whatif::answer::Answer;
+
+impl Answer {
+    renamed_methods! {
+        fn alike(self: &Self) -> Vec<Vec<usize>> = outage_groups;
+        fn is_of_the_dead(self: &Self) -> bool = targets_only_down_nodes;
+    }
+}
+
+impl Campaign {
+    renamed_methods! {
+        fn cut_down(self: &Self, tally: &Tally, cache: &mut ShrinkCache, should_continue: impl Fn(ShrinkProgress) -> bool) -> Vec<Finding> = findings_with_progress;
+    }
+}
+
+impl Diagnosis {
+    renamed_methods! { fn asked(self: &Self) -> usize = listing_count; }
+}
+
+impl FaultKind {
+    renamed_methods! {
+        fn doer(self: Self) -> FaultSource = source;
+        fn sentence(self: Self) -> &'static str = description;
+        fn usual_weight(self: Self) -> u32 = default_weight;
+    }
+}
+
+impl Finding {
+    renamed_methods! { fn breaks(self: &Self, signature: &Signature) -> bool = covers; }
+}
+
+
+
+impl RuleChange {
+    renamed_methods! { fn remedies(version: Version) -> Vec<RuleChange> = fixes; }
+}
+
+
+
+impl ShrinkCache {
+    renamed_methods! { fn begin_anew(self: &mut Self) = reset_findings; }
+}
+
+
+impl Trial {
+    renamed_methods! {
+        fn cured_after(self: &Self, shards: &[usize]) -> SortedSample<Span> = mitigated_after;
+        fn heir(self: &Self, shard: usize) -> Option<NodeNo> = promoted;
+        fn over_after(self: &Self, shards: &[usize]) -> SortedSample<Span> = recovered_after;
+    }
+}
+
+impl ViolationCause {
+    renamed_methods! { fn ends(self: &Self) -> Option<RuleChange> = fix; }
+}
+
+impl Weakness {
+    renamed_methods! {
+        fn that_always_breaks(signature: &Signature) -> Option<&'static Weakness> = certain_limitation_for;
+        fn that_breaks(signature: &Signature) -> Option<&'static Weakness> = limitation_for;
+        fn that_ends(change: RuleChange) -> Option<&'static Weakness> = fixed_by;
+    }
+}
+
+impl WhatifQuestion<'_> {
+    renamed_methods! {
+        fn answer_in_short(self: &Self, bench: &TrialRunner<'_>) -> Result<Answer, Box<Rejected>> = answer_without_advice;
+        fn hasty(self: &Self, bench: &TrialRunner<'_>) -> Option<(usize, usize)> = stall_failovers;
+    }
+}
+
+#[cfg(all(feature = "servers", unix))]
+mod real {
+    use sim_store::resp::Reply;
+    use std::io;
+    use std::path::Path;
+    use crate::real::RealError;
+    use crate::real::client::RespClient;
+    use crate::real::group::ProcessGroup;
+    use crate::real::program::ServerProgram;
+    use crate::real::server::Server;
+    use crate::real::terminal::TerminalProgram;
+    use sim_store::renamed_methods;
+
+    impl ProcessGroup {
+        renamed_methods! { fn folder(self: &Self) -> &Path = directory; }
+    }
+
+    impl RespClient {
+        renamed_methods! { fn hear(self: &mut Self) -> io::Result<Reply> = read_reply; }
+    }
+
+    impl Server {
+        renamed_methods! { fn last_words(self: &Self) -> Vec<String> = last_output; }
+    }
+
+    impl ServerProgram {
+        renamed_methods! { fn ask(path: &Path) -> Result<ServerProgram, RealError> = detect; }
+    }
+
+    impl TerminalProgram {
+        renamed_methods! { fn shown(self: &Self) -> String = screen_text; }
+    }
+}

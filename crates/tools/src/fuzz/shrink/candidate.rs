@@ -1,0 +1,130 @@
+//! The parsed form of a test case, which the shrinking passes edit.
+
+use std::sync::Arc;
+
+use sim_scenario::file::{ScenarioFile, ScriptStep};
+use sim_scenario::located::Located;
+use sim_scenario::plan::Plan;
+use sim_scenario::roster::Roster;
+use sim_scenario::source::Source;
+use sim_scenario::step::{self, Context, Entry, Step};
+use sim_scenario::template;
+use sim_scenario::words::Line;
+use sim_store::time::Wall;
+
+/// A script step in both source and parsed form.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ParsedStep {
+    written: ScriptStep,
+    /// `None` for `repeat` blocks and for steps that depend on a value computed at run time.
+    pub(super) entry: Option<Entry>,
+}
+
+impl ParsedStep {
+    fn new(written: ScriptStep, roster: &mut Roster, start: Wall) -> ParsedStep {
+        let entry = match &written {
+            ScriptStep::Line(line) => read(line, Context { roster, start }),
+            ScriptStep::Repeat(_) => None,
+        };
+        ParsedStep { written, entry }.register_addresses(roster)
+    }
+
+    /// Registers any new node addresses from this step, so that later steps can refer to them.
+    fn register_addresses(self, roster: &mut Roster) -> ParsedStep {
+        if let Some(step) = self.step() {
+            step.moves().for_each(|(_, to)| roster.add_future_address(to));
+        }
+        self
+    }
+
+    /// Formats `entry` as a step, or returns `None` if no line can express it.
+    pub(super) fn of(entry: Entry, roster: &Roster) -> Option<ParsedStep> {
+        let line = entry.short_line(roster).ok()?;
+        // Placeholders were parsed as literal text, so unescape their braces.
+        let written = ScriptStep::Line(template::expand(&line, |_| None).text);
+        Some(ParsedStep { written, entry: Some(entry) })
+    }
+
+    pub(super) fn step(&self) -> Option<&Step> {
+        match &self.entry {
+            Some(Entry::Step { step, .. }) => Some(step),
+            _ => None,
+        }
+    }
+}
+
+/// Parses a script line without expanding its placeholders.
+fn read(text: &str, context: Context<'_>) -> Option<Entry> {
+    let source = Source::new("", text);
+    let line = step::normalise_line(Line::new(text.to_owned(), 0..text.len(), &source)).ok()?;
+    step::parse(&line, context).ok()
+}
+
+/// A test case split into its settings and its parsed steps.
+#[derive(Debug, Clone)]
+pub(super) struct ParsedCase {
+    /// The scenario without its steps.
+    pub(super) settings: ScenarioFile,
+    pub(super) steps: Vec<ParsedStep>,
+    pub(super) roster: Arc<Roster>,
+}
+
+impl ParsedCase {
+    /// Returns `None` if the scenario's settings are invalid.
+    pub(super) fn new(file: &ScenarioFile) -> Option<ParsedCase> {
+        let mut settings = file.clone();
+        let steps = std::mem::take(&mut settings.script.value.steps);
+        let Plan { mut roster, header, .. } = without_steps(&settings)?;
+        let read = |step: Located<_>| ParsedStep::new(step.value, &mut roster, header.start);
+        let steps = steps.into_iter().map(read).collect();
+        Some(ParsedCase { settings, steps, roster: Arc::new(roster) })
+    }
+
+    pub(super) fn file(&self) -> ScenarioFile {
+        let mut file = self.settings.clone();
+        let steps = self.steps.iter().map(|step| Located::new(step.written.clone()));
+        file.script.value.steps = steps.collect();
+        file
+    }
+
+    /// Returns a copy with new settings, mapping each step through `change`. Returns `None` if the
+    /// settings are invalid.
+    pub(super) fn with_settings(
+        &self,
+        settings: ScenarioFile,
+        change: impl Fn(&ParsedStep, &Roster) -> Option<ParsedStep>,
+    ) -> Option<ParsedCase> {
+        let mut roster = without_steps(&settings)?.roster;
+        let change = |step| Some(change(step, &roster)?.register_addresses(&mut roster));
+        let steps = self.steps.iter().filter_map(change).collect();
+        Some(ParsedCase { settings, steps, roster: Arc::new(roster) })
+    }
+
+    /// Returns a copy with one step replaced, or `None` if the new step cannot be written as a
+    /// line.
+    pub(super) fn with_entry(&self, at: usize, entry: Entry) -> Option<ParsedCase> {
+        let mut steps = self.steps.clone();
+        steps[at] = ParsedStep::of(entry, &self.roster)?;
+        Some(self.with_steps(steps))
+    }
+
+    pub(super) fn with_steps(&self, steps: Vec<ParsedStep>) -> ParsedCase {
+        ParsedCase { settings: self.settings.clone(), steps, roster: Arc::clone(&self.roster) }
+    }
+}
+
+/// Validates the settings of a scenario, ignoring its workloads and lesson.
+fn without_steps(settings: &ScenarioFile) -> Option<Plan> {
+    let settings = ScenarioFile { workload: Vec::new(), lesson: None, ..settings.clone() };
+    sim_scenario::load_settings(settings).ok()
+}
+
+#[cfg(test)]
+impl ParsedStep {
+    pub(super) fn text(&self) -> &str {
+        match &self.written {
+            ScriptStep::Line(line) => line,
+            ScriptStep::Repeat(_) => panic!("expected a single line, found a `repeat` block"),
+        }
+    }
+}

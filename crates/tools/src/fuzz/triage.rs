@@ -1,0 +1,117 @@
+//! Triage: a cheap search for the fix that removes a violation, run before shrinking.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::fuzz::change::{RuleChange, custom_override_reverts, with_change, with_changes, with_seed};
+use crate::fuzz::evidence::own_seed_and_others;
+use crate::fuzz::known::Weakness;
+use crate::fuzz::signature::Signature;
+use crate::fuzz::trial;
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::plan::Plan;
+
+/// The number of extra seeds that must also pass before a rule change counts as the likely fix.
+const OTHER_SEEDS: u64 = 4;
+
+/// Reruns a test case with known fixes applied, using its own seed and a few others.
+///
+/// [`ViolationOrigin`](super::cause::BreachOrigin) does a more thorough analysis after shrinking.
+pub(super) struct TriageRuns<'a> {
+    /// `None` if the test case fails to load.
+    plan: Option<Plan>,
+    /// The known fixes that have an effect on this test case.
+    changes: Vec<RuleChange>,
+    targets: &'a [&'a Signature],
+    /// The violations of each run, keyed by the indices of the applied changes and the seed. All
+    /// targets share this cache.
+    broken: BTreeMap<(Vec<usize>, u64), BTreeSet<Signature>>,
+}
+
+impl<'a> TriageRuns<'a> {
+    pub(super) fn of(file: &ScenarioFile, targets: &'a [&'a Signature]) -> TriageRuns<'a> {
+        let plan = trial::load(file).ok();
+        let is_applicable = |change: &RuleChange| {
+            plan.as_ref().is_some_and(|plan| with_change(plan, *change).is_some())
+        };
+        let changes = Weakness::fixes().filter(is_applicable).collect();
+        TriageRuns { plan, changes, targets, broken: BTreeMap::new() }
+    }
+
+    /// Returns true if the violation disappears when all `fixes` are applied together. Only the
+    /// original seed is tried, since this check runs often and a missed weakness usually appears in
+    /// other test cases.
+    pub(super) fn is_fixed_by(&mut self, fixes: &[RuleChange], target: &Signature) -> bool {
+        let indices = self.indices_of(fixes);
+        !indices.is_empty() && self.is_fixed(&indices, 0, target)
+    }
+
+    /// Returns the indices of `fixes` in `self.changes`.
+    fn indices_of(&self, fixes: &[RuleChange]) -> Vec<usize> {
+        (0..self.changes.len()).filter(|&at| fixes.contains(&self.changes[at])).collect()
+    }
+
+    /// Returns a fix that appears to remove the violation on its own.
+    pub(super) fn likely_fix(&mut self, target: &Signature) -> Option<RuleChange> {
+        let own = self.plan.as_ref()?.header.seed.0;
+        let fitting: Vec<RuleChange> = Weakness::fixes_for(target).collect();
+        let all = self.indices_of(&fitting);
+        // Bisect for the shortest prefix of fixes that works. Its last fix usually works alone.
+        let last = bisect_fixes(all.len(), |count| !self.violates(&all[..count], own, target))?;
+        let mut likely = std::iter::once(all[last]).chain(all);
+        likely.find(|&at| self.is_fixed(&[at], OTHER_SEEDS, target)).map(|at| self.changes[at])
+    }
+
+    /// Returns true if `changes` remove the violation for the original seed and `others` more
+    /// seeds.
+    fn is_fixed(&mut self, changes: &[usize], others: u64, target: &Signature) -> bool {
+        let Some(own) = self.plan.as_ref().map(|plan| plan.header.seed.0) else { return false };
+        !own_seed_and_others(own, others).any(|seed| self.violates(changes, seed, target))
+    }
+
+    fn violates(&mut self, changes: &[usize], seed: u64, target: &Signature) -> bool {
+        let (plan, all, targets) = (&self.plan, &self.changes, self.targets);
+        let run = || {
+            let Some(plan) = plan else { return BTreeSet::new() };
+            let changed = with_changes(plan, changes.iter().map(|&at| all[at]));
+            trial::triggered(&with_seed(changed, seed), targets)
+        };
+        self.broken.entry((changes.to_vec(), seed)).or_insert_with(run).contains(target)
+    }
+}
+
+/// Returns the violations in `broken` that are caused by rule overrides: without the overrides,
+/// neither the original seed nor a few others trigger them.
+pub(super) fn caused_by_overrides(
+    plan: &Plan,
+    mut broken: BTreeSet<Signature>,
+) -> BTreeSet<Signature> {
+    let reverts = if broken.is_empty() { Vec::new() } else { custom_override_reverts(plan) };
+    if reverts.is_empty() {
+        return BTreeSet::new();
+    }
+    let baseline = with_changes(plan, reverts.into_iter());
+    for seed in own_seed_and_others(plan.header.seed.0, OTHER_SEEDS) {
+        let targets: Vec<&Signature> = broken.iter().collect();
+        broken = &broken - &trial::triggered(&with_seed(baseline.clone(), seed), &targets);
+        if broken.is_empty() {
+            break;
+        }
+    }
+    broken
+}
+
+/// Bisects for the shortest prefix of `all` changes that removes a violation, and returns the index
+/// of its last change. Returns `None` if even the full list fails.
+///
+/// `ends(n)` must return true if the first `n` changes remove the violation.
+pub(super) fn bisect_fixes(all: usize, mut is_fixed: impl FnMut(usize) -> bool) -> Option<usize> {
+    if !is_fixed(all) {
+        return None;
+    }
+    let (mut too_few, mut enough) = (0, all);
+    while enough - too_few > 1 {
+        let middle = usize::midpoint(too_few, enough);
+        *if is_fixed(middle) { &mut enough } else { &mut too_few } = middle;
+    }
+    (all > 0).then_some(too_few)
+}

@@ -1,0 +1,120 @@
+//! The parts of a scenario that real servers cannot run: faults that only the simulator can inject, and input that
+//! the allow-list refuses.
+
+use crate::verify::preflight::not_allowed;
+use sim_engine::world::Fault;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::step::{Command, CliRunMode, ProcessAction, Step};
+use sim_store::rules::Defects;
+use sim_store::time::Span;
+
+/// The largest cluster to run on real servers. Starting more would overload a typical machine.
+const NODES_MAX: usize = 100;
+
+/// Returns an error for each part of a scenario that is unsupported or not allowed on real servers,
+/// in file order.
+#[must_use]
+pub fn impossible(plan: &Plan) -> Vec<Diagnostic> {
+    let mut found: Vec<Diagnostic> = plan.steps.iter().filter_map(of_step).collect();
+    let whole_file = 0..0;
+    if plan.nodes.len() > NODES_MAX {
+        let message = format!("too many nodes for real servers: {}", plan.nodes.len());
+        let label = format!("expected at most {NODES_MAX} nodes");
+        found.push(Diagnostic::new(message, whole_file.clone(), label));
+    }
+    let has = |wants: &dyn Fn(&sim_scenario::plan::NodePlan) -> bool| plan.nodes.iter().any(wants);
+    if has(&|node| node.config.defects != Defects::default()) {
+        let label = "defects can only be injected into simulated nodes";
+        found.push(refused("defects", whole_file.clone(), label));
+    }
+    if has(&|node| node.clock_offset != 0) {
+        let label = "all real servers share this machine's clock";
+        found.push(refused("clock-offset", whole_file, label));
+    }
+    found.extend(not_allowed(plan));
+    // A repeated step or a shared directive is reported once.
+    found.sort_by_key(|diagnostic| diagnostic.span.start);
+    found.dedup_by(|later, first| later.span == first.span && !first.span.is_empty());
+    found
+}
+
+fn refused(what: &str, span: std::ops::Range<usize>, label: &str) -> Diagnostic {
+    Diagnostic::new(format!("`{what}` is not supported on real servers"), span, label)
+}
+
+fn of_step(planned: &PlannedStep) -> Option<Diagnostic> {
+    let label = match &planned.step {
+        Step::Command(Command::RedisCli(cli)) => match cli.manner {
+            CliRunMode::Aborted(_) => "the real redis-cli cannot be interrupted after a given number of requests",
+            CliRunMode::Beside(_) => "the real redis-cli runs locally and cannot be placed behind a partition",
+            CliRunMode::Whole | CliRunMode::Background | CliRunMode::Direct(_) => return None,
+        },
+        Step::Process(ProcessAction::PowerOff | ProcessAction::Reboot, _) => {
+            "only the server process can be stopped, not its host"
+        }
+        Step::Upgrade(..) => "all real servers run the same executable",
+        Step::RestartAt(..) => "real servers cannot change their address during a run",
+        Step::Disturb(faults) => faults.iter().find_map(of_fault)?,
+        _ => return None,
+    };
+    let verb = planned.text.split_whitespace().next().unwrap_or_default();
+    Some(refused(verb, planned.span.clone(), label))
+}
+
+fn of_fault(fault: &Fault) -> Option<&'static str> {
+    Some(match fault {
+        Fault::Start(_)
+        | Fault::Kill(_)
+        | Fault::Crash(_)
+        | Fault::Terminate(_)
+        | Fault::Pause(_)
+        | Fault::Resume(_)
+        | Fault::Partition(_)
+        | Fault::Cut(_)
+        | Fault::Mend(_)
+        | Fault::Heal
+        | Fault::Delay(..)
+        | Fault::LoseConfig(_)
+        | Fault::LoseDisk(_) => return None,
+        Fault::PowerOff(_) => "only the server process can be stopped, not its host",
+        Fault::Arm(..) | Fault::Disarm(_) => {
+            "crash points only exist in simulated nodes"
+        }
+        Fault::Clock(..) | Fault::ClockJump(..) | Fault::Drift(..) => {
+            "all real servers share this machine's clock"
+        }
+        Fault::Loss(..) => "packet loss cannot be injected through a TCP proxy",
+        Fault::Trap(..) | Fault::Release(..) => {
+            "the proxies cannot delay or drop messages by type"
+        }
+        Fault::SlowDisk(..) | Fault::TearConfig(_) | Fault::Snapshot(_) | Fault::Restore(_) => {
+            "disk faults can only be injected into simulated nodes"
+        }
+        Fault::Move(..) => "real servers cannot change their address during a run",
+    })
+}
+
+/// Latencies below this threshold are treated as equivalent to loopback.
+const SLOW: Span = Span::millis(2);
+
+/// Returns true if the scenario's latency is high enough that real traffic must be delayed.
+pub(super) fn is_slow(plan: &Plan) -> bool {
+    plan.header.network.latency_high >= SLOW
+}
+
+/// Returns true if the scenario has network faults or added latency, both of which require proxies.
+pub(super) fn needs_proxies(plan: &Plan) -> bool {
+    let is_network_fault = |fault: &Fault| {
+        matches!(
+            fault,
+            Fault::Partition(_) | Fault::Cut(_) | Fault::Mend(_) | Fault::Heal | Fault::Delay(..)
+        )
+    };
+    let has_network_faults = plan.steps.iter().any(|planned| match &planned.step {
+        Step::Disturb(faults) => faults.iter().any(is_network_fault),
+        Step::Pattern(_) => true,
+        _ => false,
+    });
+    has_network_faults || is_slow(plan)
+}

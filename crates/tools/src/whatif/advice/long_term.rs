@@ -1,0 +1,149 @@
+//! Changes to the topology or configuration that would reduce the impact of the same fault in
+//! future.
+
+use std::net::{IpAddr, SocketAddr};
+
+use crate::whatif::advice::immediate::AOF;
+use crate::whatif::advice::{Advice, Advisor};
+use crate::whatif::names;
+use crate::whatif::question::Mitigation;
+use sim_engine::network::NodeNo;
+use sim_scenario::listing::{ListedNode, ListedRole};
+use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
+use sim_store::id::NodeId;
+use sim_store::rules::majority;
+use sim_store::slot::{SLOTS, Slot};
+use sim_store::time::Span;
+
+/// A wait that lets a change propagate before the fault is injected.
+const SETTLE_WAIT: Step = Step::wait(Span::secs(10));
+
+impl Advisor<'_> {
+    /// Tries rebalancing slots onto the empty masters, since only masters with slots can vote.
+    pub(super) fn spread_slots(&self) -> Option<Advice> {
+        let mut question = self.question.clone();
+        let masters = question.cluster.nodes.iter_mut().filter(|node| node.is_up);
+        let mut masters: Vec<&mut ListedNode> =
+            masters.filter(|it| it.master().is_none()).collect();
+        let entry_node = masters.iter().find(|node| node.slots().is_some())?.address;
+        masters.iter().find(|node| node.slots().is_none())?;
+        // Split the slots evenly. `redis-cli --cluster rebalance` gives the same counts but
+        // different ranges.
+        let (count, all) = (masters.len(), usize::from(SLOTS));
+        for (number, master) in masters.iter_mut().enumerate() {
+            let range = all * number / count..all * (number + 1) / count;
+            let slots = range.filter_map(|slot| Slot::new(u16::try_from(slot).ok()?));
+            master.role = ListedRole::Master(Box::new(slots.collect()));
+        }
+        let trial = self.attempt_on(&question, &Mitigation::default())?;
+        let entry_node = self.plan().roster.at(entry_node)?;
+        trial.always_recovered().then_some(Advice::SpreadSlots(entry_node))
+    }
+
+    /// Tries failing over just enough masters in advance for a quorum to survive the fault. This
+    /// does not apply if the fault hits only one master.
+    pub(super) fn move_masters(&self, of: usize) -> Option<Advice> {
+        let hit = self.answer.hit.iter().map(|&shard| &self.plan().masters[shard]);
+        let dead = hit.clone().filter(|master| self.is_down(master.node)).count();
+        let too_many = majority(of).checked_sub(of - dead).filter(|_| dead > 1)?;
+        let candidates = hit.filter(|master| self.is_down(master.node)).filter_map(|master| {
+            master.replicas.iter().copied().find(|&replica| self.may_take_over(replica))
+        });
+        let replicas: Vec<NodeNo> = candidates.take(too_many).collect();
+        if replicas.len() < too_many || replicas.is_empty() {
+            return None;
+        }
+        let command = |&node: &NodeNo| self.failover(node, None);
+        let before = replicas.iter().map(command).chain([SETTLE_WAIT]).collect();
+        let trial = self.attempt(&Mitigation { before, ..Mitigation::default() })?;
+        trial.always_recovered().then_some(Advice::MoveMasters(replicas))
+    }
+
+    /// Tries giving a master a replica on an unaffected host, by moving an existing replica or
+    /// adding a new one.
+    pub(super) fn relocate_replica(&self, masters: &[NodeNo]) -> Option<Advice> {
+        let &[master] = masters else { return None };
+        let host = self.least_loaded_host()?;
+        let shard = self.plan().masters.iter().find(|shard| shard.node == master)?;
+        let mut question = self.question.clone();
+        let nodes = &mut question.cluster.nodes;
+        let port = (6_379..).find(|&port| {
+            let address = SocketAddr::new(host, port);
+            nodes.iter().all(|node| node.address != address)
+        })?;
+        let advice = match shard.replicas.first() {
+            Some(&replica) => {
+                let address = self.plan().roster.address(replica);
+                nodes.iter_mut().find(|node| node.address == address)?.address =
+                    SocketAddr::new(host, port);
+                Advice::MoveReplica(replica, host)
+            }
+            None => {
+                let address = self.plan().roster.address(master);
+                let master_id = nodes.iter().find(|node| node.address == address)?.id;
+                nodes.push(replica(master_id, SocketAddr::new(host, port))?);
+                Advice::AddReplica(master, host)
+            }
+        };
+        let trial = self.attempt_on(&question, &Mitigation::default())?;
+        trial.always_recovered().then_some(advice)
+    }
+
+    /// Returns the unaffected host with the fewest nodes.
+    fn least_loaded_host(&self) -> Option<IpAddr> {
+        let hit: Vec<IpAddr> =
+            self.answer.down.iter().map(|&node| self.plan().roster.address(node).ip()).collect();
+        let nodes = &self.question.cluster.nodes;
+        let count = |host: &IpAddr| nodes.iter().filter(|node| node.address.ip() == *host).count();
+        self.question.hosts().into_iter().filter(|host| !hit.contains(host)).min_by_key(count)
+    }
+
+    /// Tries enabling AOF, without which a restarted master only has its last RDB snapshot.
+    pub(super) fn append_only(&self) -> Option<Advice> {
+        let before = self.answer.trial.lost().median();
+        if before == 0 || self.answer.cut.is_some() {
+            return None;
+        }
+        let trial =
+            self.attempt(&Mitigation { set: vec![AOF.to_owned()], ..Mitigation::default() })?;
+        let lost = trial.lost();
+        (trial.always_recovered() && lost.median() * 2 < before)
+            .then_some(Advice::AppendOnly { lost })
+    }
+
+    /// Tries `min-replicas-to-write`, which makes an isolated master reject writes.
+    pub(super) fn min_replicas(&self) -> Option<Advice> {
+        let before = self.answer.trial.lost().median();
+        if before == 0 {
+            return None;
+        }
+        let set = ["config.min-replicas-to-write=1", "config.min-replicas-max-lag=2"];
+        let set = set.map(str::to_owned).into();
+        let trial = self.attempt(&Mitigation { set, ..Mitigation::default() })?;
+        let lost = trial.lost();
+        (trial.always_recovered() && lost.median() * 2 < before)
+            .then_some(Advice::MinReplicas { lost })
+    }
+}
+
+/// Returns the redis-cli command that spreads the slots evenly over all masters.
+#[must_use]
+pub fn rebalance(plan: &Plan, entry_node: NodeNo) -> String {
+    let asked = names::node(plan, entry_node);
+    format!("redis-cli --cluster rebalance {asked} --cluster-use-empty-masters")
+}
+
+/// Creates the listing entry for a new replica of `master`.
+fn replica(master: NodeId, address: SocketAddr) -> Option<ListedNode> {
+    Some(ListedNode {
+        id: "f".repeat(40).parse().ok()?,
+        address,
+        host_name: None,
+        role: ListedRole::ReplicaOf(master),
+        config_epoch: 0,
+        is_up: true,
+        never_takes_over: false,
+        place: 0..0,
+    })
+}

@@ -1,0 +1,39 @@
+//! Mitigations to apply before planned maintenance.
+
+use crate::whatif::advice::{Advice, Advisor};
+use crate::whatif::faults;
+use crate::whatif::question::Mitigation;
+use sim_engine::network::NodeNo;
+use sim_scenario::step::Step;
+use sim_store::time::Span;
+
+impl Advisor<'_> {
+    /// Tries a manual failover to unaffected replicas before their masters are stopped.
+    pub(super) fn fail_over_first(&self) -> Option<Advice> {
+        if !faults::could_be_planned(self.plan()) {
+            return None;
+        }
+        let stopped = &self.answer.away;
+        let masters = self.plan().masters.iter();
+        let masters = masters.filter(|it| !it.slots.is_empty() && stopped.contains(&it.node));
+        let candidates = masters.filter_map(|master| {
+            let mut replicas = master.replicas.iter().copied();
+            replicas.find(|replica| !stopped.contains(replica) && self.may_take_over(*replica))
+        });
+        let replicas: Vec<NodeNo> = candidates.collect();
+        if replicas.is_empty() {
+            return None;
+        }
+        let steps = replicas.iter().flat_map(|&replica| {
+            let promoted = Step::wait_for_info(replica, "role", "master", Span::secs(60));
+            [self.failover(replica, None).into(), promoted.into()]
+        });
+        let trial =
+            self.attempt(&Mitigation { first: steps.collect(), ..Mitigation::default() })?;
+        let (outage, lost) = (trial.outage(&self.shards()), trial.lost());
+        let baseline = self.answer.trial.outage(&self.shards()).median();
+        let is_better = outage.worst() == Span::ZERO || outage.median().times(2) < baseline;
+        (trial.always_recovered() && is_better && lost.worst() == 0)
+            .then_some(Advice::FailOverFirst { replicas, outage, lost })
+    }
+}

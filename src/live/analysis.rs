@@ -1,0 +1,82 @@
+//! Answers `SIM WHY`, `SIM TIMELINE` and `SIM LOG` by replaying the recorded session with an
+//! observer.
+
+use std::ops::ControlFlow;
+
+use anstream::adapter::strip_str;
+
+use sim_runner::report::timeline::TimelineReport;
+use sim_runner::report::why::{PromptsReport, WhyReport};
+use sim_runner::runner::record::{Record, Silence, Sink, RecordEvent};
+use sim_runner::runner::{self, Options};
+use sim_runner::story::why::{self, Question};
+use sim_runner::story::{RecordingOptions, Story, Timeline};
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::plan::Plan;
+
+/// Formats the first diagnostic as a one-line error.
+fn reason(rejected: &Rejected) -> String {
+    let first = rejected.diagnostics.first();
+    first.map_or_else(String::new, |error| format!("{}: {}", error.message, error.label))
+}
+
+/// Converts a report to a string without ANSI colours.
+fn text(bytes: Vec<u8>) -> String {
+    strip_str(&String::from_utf8_lossy(&bytes)).to_string()
+}
+
+/// Answers `SIM WHY`, or suggests questions if `query` is empty.
+pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
+    let mut out = Vec::new();
+    let written = if query.is_empty() {
+        let options = Options { without_logs: true, judged: true, ..Options::default() };
+        let attention = RecordingOptions { refusals: true, ..RecordingOptions::default() };
+        let story = Story::with_options(plan, &options, &attention, &mut Silence);
+        let prompts = why::prompts(&story);
+        let zero = why::zero(&story);
+        PromptsReport { scenario: "session.toml", zero, prompts: &prompts }.text(&mut out)
+    } else {
+        let question = Question::parse(query, plan).map_err(|rejected| reason(&rejected))?;
+        let judged = matches!(question, Question::Broken(_));
+        let options = Options { without_logs: true, judged, ..Options::default() };
+        let story = Story::with_options(plan, &options, &question.recording_options(), &mut Silence);
+        let answer = why::answer(&story, &question, None);
+        let answer = answer.map_err(|none| format!("{}; {}", none.message, none.hint))?;
+        WhyReport { question: query, answer: &answer }.text(&mut out)
+    };
+    written.map_err(|error| error.to_string())?;
+    Ok(text(out))
+}
+
+/// Answers `SIM TIMELINE`.
+pub(super) fn timeline(plan: &Plan) -> Result<String, String> {
+    let options = Options { without_logs: true, ..Options::default() };
+    let story = Story::with_options(plan, &options, &RecordingOptions::default(), &mut Silence);
+    let timeline = Timeline::of(&story);
+    let report = TimelineReport { story: &story, timeline: &timeline, from: None, to: None };
+    let mut out = Vec::new();
+    report.text(&mut out).map_err(|error| error.to_string())?;
+    Ok(text(out))
+}
+
+/// Answers `SIM LOG`. The last step of `plan` must be the one that prints the log.
+pub(super) fn log(plan: &Plan) -> String {
+    let mut last = LastOutput::default();
+    runner::run(plan, &Options::default(), &mut last);
+    last.0
+}
+
+/// A sink that keeps only the output of the last command.
+#[derive(Debug, Default)]
+struct LastOutput(String);
+
+impl Sink for LastOutput {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        match &record.what {
+            RecordEvent::Command(_) => self.0.clear(),
+            RecordEvent::Output(_, _, text) => self.0.push_str(text),
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+}

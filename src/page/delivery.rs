@@ -1,0 +1,103 @@
+//! Finds the dropped and delayed bus messages that affect failure detection or an election.
+
+use std::collections::BTreeSet;
+use std::iter::Peekable;
+use std::slice::Iter;
+
+use crate::page::event::{PageEvent, PageEventKind};
+use sim_engine::network::NodeNo;
+use sim_engine::world::View;
+use sim_node::wire::packet::MessageType;
+use sim_runner::story::deliveries::{Half, MissedReport};
+use sim_runner::story::{Story, StoryEvent};
+use sim_store::id::NodeIx;
+use sim_store::time::Time;
+
+/// Replays the nodes' views to decide which undelivered messages matter.
+pub(super) struct DeliveryTracker<'a> {
+    story: &'a Story<'a>,
+    view: View,
+    reports: Peekable<Iter<'a, MissedReport>>,
+    /// The undelivered failure reports that have already been emitted, as (receiver, reporter,
+    /// suspect).
+    emitted: BTreeSet<(NodeNo, NodeNo, NodeIx)>,
+}
+
+impl<'a> DeliveryTracker<'a> {
+    pub(super) fn of(story: &'a Story<'a>) -> DeliveryTracker<'a> {
+        let reports = story.deliveries.missed().iter().peekable();
+        DeliveryTracker { story, view: story.initial_view().clone(), reports, emitted: BTreeSet::new() }
+    }
+
+    pub(super) fn view(&self) -> &View {
+        &self.view
+    }
+
+    /// Applies the next event to the tracked views.
+    pub(super) fn apply(&mut self, turn: &StoryEvent) {
+        turn.act.apply_to(&mut self.view);
+    }
+
+    /// Returns the undelivered failure reports sent before `until` that would have counted towards
+    /// a quorum.
+    pub(super) fn undelivered_reports(&mut self, until: Time) -> Vec<PageEvent> {
+        let mut unheard = Vec::new();
+        while let Some(&report) = self.reports.next_if(|report| report.sent < until) {
+            let MissedReport { sent, by, to, about } = report;
+            let Some(suspect) = self.story.node(about) else { continue };
+            if self.counts(&report) && self.emitted.insert((to, by, about)) {
+                let what = PageEventKind::Unheard { node: to.0, about: suspect.0, by: by.0 };
+                unheard.push(PageEvent { at: sent.0, found: false, sent: None, what });
+            }
+        }
+        unheard
+    }
+
+    /// Returns true if the receiver suspects the same node and has no report from this master yet.
+    fn counts(&self, &MissedReport { by, to, about, .. }: &MissedReport) -> bool {
+        let receiver = self.view.node(to);
+        let is_new =
+            |by: NodeIx| receiver.owns_slots(by) && !receiver.reporters(about).any(|reporter| reporter == by);
+        receiver.is_responsive() && receiver.suspects(about) && self.view.node(by).name().is_some_and(is_new)
+    }
+
+    /// Returns the responsive nodes that do not receive this event's message in time.
+    pub(super) fn missed(&self, turn: &StoryEvent, kind: MessageType) -> Vec<u32> {
+        let Some(node) = turn.act.node() else { return Vec::new() };
+        let Some(reached) = self.story.deliveries.reached(node, kind, turn.at) else {
+            return Vec::new();
+        };
+        let sender = self.view.node(node);
+        let misses = |other: NodeNo, name: NodeIx| {
+            let is_recipient = kind != MessageType::AuthRequest || sender.owns_slots(name);
+            other != node && sender.knows(name) && is_recipient && !reached.contains(&other)
+        };
+        let others = self.view.nodes().filter(|(_, other)| other.is_responsive());
+        let missed = others.filter(|(no, other)| other.name().is_some_and(|it| misses(*no, it)));
+        missed.map(|(no, _)| no.0).collect()
+    }
+
+    /// Returns whether the ping or the pong was blocked, if the suspected node is actually
+    /// responsive.
+    pub(super) fn blocked_direction(&self, turn: &StoryEvent, about: NodeIx) -> Option<&'static str> {
+        let answers = self.story.node(about).is_some_and(|about| self.view.node(about).is_responsive());
+        let half = self.story.deliveries.lost_half(turn.event, turn.act.node()?, about);
+        half.filter(|_| answers).map(|half| match half {
+            Half::Ping => "ping",
+            Half::Pong => "pong",
+        })
+    }
+
+    /// Returns the send time of the message that caused the event, if the message was delayed.
+    pub(super) fn sent_late(&self, turn: &StoryEvent, what: &PageEventKind) -> Option<u64> {
+        let is_message = match what {
+            PageEventKind::Reported { .. }
+            | PageEventKind::Vote { .. }
+            | PageEventKind::Denied { .. } => true,
+            PageEventKind::Fail { by, .. } => by.is_some(),
+            _ => false,
+        };
+        let sent = self.story.deliveries.late(turn.event).filter(|_| is_message);
+        sent.map(|sent| sent.0)
+    }
+}

@@ -1,0 +1,142 @@
+//! The state of the cluster just before the first fault or command.
+//!
+//! In a converged cluster all nodes agree, so the page stores each node's view of itself plus the
+//! few places where another node's view differs.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use crate::page::selection::ShownNodes;
+use crate::page::event::PageEventKind;
+use crate::page::keys;
+use sim_engine::network::NodeNo;
+use sim_engine::world::View;
+use sim_engine::world::view::NodeView;
+use sim_node::effect::notice::NodeRole;
+use sim_runner::story::{Story, StoryEvent};
+use sim_store::id::NodeIx;
+use sim_store::slot::owners::{OwnedRun, Owners};
+use sim_store::time::Time;
+
+#[derive(Serialize)]
+pub(super) struct InitialPageState {
+    /// Each node's view of itself.
+    nodes: Vec<InitialNodeState>,
+    /// Events that apply the remaining state: views that differ from `nodes`, failure flags and
+    /// keys.
+    otherwise: Vec<PageEventKind>,
+}
+
+#[derive(Serialize)]
+struct InitialNodeState {
+    up: bool,
+    ok: bool,
+    /// The node's master, or `None` if it is a master itself.
+    master: Option<u32>,
+    epoch: u64,
+    /// The owned slots as inclusive ranges.
+    slots: Vec<(u16, u16)>,
+}
+
+/// Returns the index of the first event to display. Events at exactly `zero` are skipped if they
+/// precede the fault or command.
+pub(super) fn begin(story: &Story<'_>, zero: Time) -> usize {
+    let is_action = |turn: &StoryEvent| turn.is_external() || turn.act.ends_or_begins();
+    let is_first = |turn: &StoryEvent| turn.at > zero || turn.at == zero && is_action(turn);
+    story.turns.iter().position(is_first).unwrap_or(story.turns.len())
+}
+
+/// Returns the state of the cluster at time `zero`.
+pub(super) fn opening(story: &Story<'_>, zero: Time, selected: &ShownNodes) -> InitialPageState {
+    let mut view = story.initial_view().clone();
+    story.turns[..begin(story, zero)].iter().for_each(|turn| turn.act.apply_to(&mut view));
+    let nodes: Vec<NodeNo> = story.plan.roster.all().collect();
+    let agreed = agreed(&view, &nodes);
+    let mut otherwise = Vec::new();
+    let shown = nodes.iter().copied().filter(|&node| selected.has(node));
+    for node in shown.clone().filter(|&node| view.node(node).is_running()) {
+        let others = shown.clone().filter(|&of| of != node);
+        otherwise.extend(others.flat_map(|of| view_differences(story, &view, node, of)));
+        otherwise.extend(other_owners(story, &agreed, &view, node));
+    }
+    otherwise.extend(keys::opening(story, zero, selected));
+    InitialPageState { nodes: nodes.iter().map(|&node| own(story, &view, node)).collect(), otherwise }
+}
+
+/// Builds a slot map from the slots that each node claims for itself.
+fn agreed(view: &View, nodes: &[NodeNo]) -> Owners<NodeIx> {
+    let mut agreed = Owners::new();
+    for run in nodes.iter().flat_map(|&node| own_slots(view.node(node))) {
+        agreed.assign(run.first, run.last, Some(run.owner));
+    }
+    agreed
+}
+
+fn own_slots(view: &NodeView) -> impl Iterator<Item = &OwnedRun<NodeIx>> {
+    view.slots().runs().iter().filter(|run| Some(run.owner) == view.name())
+}
+
+fn own(story: &Story<'_>, view: &View, node: NodeNo) -> InitialNodeState {
+    let node_view = view.node(node);
+    InitialNodeState {
+        up: node_view.is_responsive(),
+        ok: node_view.state_ok(),
+        master: master(story, node_view.role()),
+        epoch: node_view.config_epoch().0,
+        slots: own_slots(node_view).map(|run| (run.first.number(), run.last.number())).collect(),
+    }
+}
+
+/// Returns the node's master if the role is replica.
+pub(super) fn master(story: &Story<'_>, role: NodeRole) -> Option<u32> {
+    match role {
+        NodeRole::Replica(Some(master)) => story.node(master).map(|master| master.0),
+        _ => None,
+    }
+}
+
+/// Returns the failure flags and reports that `node` holds for `of`, and any differences from that
+/// peer's view of itself.
+fn view_differences(story: &Story<'_>, view: &View, node: NodeNo, of: NodeNo) -> Vec<PageEventKind> {
+    let (observer, other) = (view.node(node), view.node(of));
+    let (node, about) = (node.0, of.0);
+    let Some(name) = other.name().filter(|&name| observer.knows(name)) else {
+        return vec![PageEventKind::Forgotten { node, about }];
+    };
+    let mut differences = Vec::new();
+    if observer.role_of(name) != other.role() {
+        differences.push(PageEventKind::Role { node, about, master: master(story, observer.role_of(name)) });
+    }
+    if observer.config_epoch_of(name) != other.config_epoch() {
+        differences.push(PageEventKind::Epoch { node, about, epoch: observer.config_epoch_of(name).0 });
+    }
+    if observer.suspects(name) {
+        differences.push(PageEventKind::Suspect { node, about, silent: None, broken: None });
+    }
+    if observer.marks_failed(name) {
+        let (reporters, missed) = (Vec::new(), Vec::new());
+        differences.push(PageEventKind::Fail { node, about, by: None, reporters, needed: 0, missed });
+    }
+    let reporters = observer.reporters(name).filter_map(|by| story.node(by));
+    differences.extend(reporters.map(|by| PageEventKind::Reported { node, about, by: by.0 }));
+    differences
+}
+
+/// Returns the slots whose owner in this node's view differs from the `agreed` map.
+fn other_owners(
+    story: &Story<'_>,
+    agreed: &Owners<NodeIx>,
+    view: &View,
+    node: NodeNo,
+) -> impl Iterator<Item = PageEventKind> {
+    let mut runs: BTreeMap<Option<NodeIx>, Vec<(u16, u16)>> = BTreeMap::new();
+    for run in agreed.changes(view.node(node).slots()) {
+        let (_, owner) = run.owner;
+        runs.entry(owner).or_default().push((run.first.number(), run.last.number()));
+    }
+    runs.into_iter().map(move |(owner, runs)| {
+        let to = owner.and_then(|owner| story.node(owner)).map(|owner| owner.0);
+        PageEventKind::Slots { node: node.0, runs, from: None, to }
+    })
+}

@@ -1,0 +1,57 @@
+//! Runs a scenario and records the events, timeline and logs that a page needs.
+
+use std::ops::ControlFlow;
+
+use crate::page::{Logged, PageRun};
+use sim_engine::network::NodeNo;
+use sim_runner::runner::record::{Record, Sink, RecordEvent};
+use sim_runner::runner::{LiveLogs, Options};
+use sim_runner::story::{Story, Timeline};
+use sim_scenario::plan::Plan;
+use sim_store::time::Time;
+
+/// A completed run, ready to be rendered.
+#[derive(Debug)]
+pub struct RecordedRun<'a> {
+    pub story: Story<'a>,
+    timeline: Timeline,
+    logs: Vec<Logged>,
+}
+
+/// A sink that collects log lines and forwards all other records.
+struct Logs<'s> {
+    kept: Vec<Logged>,
+    sink: &'s mut dyn Sink,
+}
+
+impl Sink for Logs<'_> {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        if let RecordEvent::Log { line, .. } = &record.what {
+            self.kept.push(Logged { at: record.at, line: line.clone() });
+            return ControlFlow::Continue(());
+        }
+        self.sink.record(record)
+    }
+
+    fn progress(&mut self, now: Time) {
+        self.sink.progress(now);
+    }
+}
+
+impl<'a> RecordedRun<'a> {
+    /// Runs a plan. `sink` receives every record except log lines.
+    pub fn of(plan: &'a Plan, sink: &mut dyn Sink) -> RecordedRun<'a> {
+        let options = Options { live_logs: LiveLogs::All, ..Options::default() };
+        let mut logs = Logs { kept: Vec::new(), sink };
+        let story = Story::with_deliveries(plan, &options, &mut logs);
+        let timeline = Timeline::of(&story);
+        RecordedRun { story, timeline, logs: logs.kept }
+    }
+
+    /// Returns the inputs for rendering this run under `name`. If `only` is not empty, the page is
+    /// limited to the shards of those nodes.
+    #[must_use]
+    pub fn shown(&'a self, name: &'a str, only: &'a [NodeNo]) -> PageRun<'a> {
+        PageRun { name, story: &self.story, timeline: &self.timeline, logs: &self.logs, only }
+    }
+}

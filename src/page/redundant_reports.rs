@@ -1,0 +1,90 @@
+//! Filters out failure reports about nodes that the receiver has already marked as FAIL. They have
+//! no effect, and in a large cluster they make up almost all reports.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::page::event::{PageEvent, PageEventKind};
+
+/// Maps each (observer, failed node) pair to the reporters whose reports were suppressed. The
+/// reports are emitted if the FAIL flag is cleared, because they then count again.
+#[derive(Debug, Default)]
+pub(super) struct RedundantReports(BTreeMap<(u32, u32), BTreeSet<u32>>);
+
+impl RedundantReports {
+    /// Processes the next event and returns the events to emit in its place.
+    pub(super) fn filter(&mut self, event: PageEvent) -> Vec<PageEvent> {
+        let mut emitted = Vec::new();
+        match event.what {
+            PageEventKind::Fail { node, about, .. } => {
+                self.0.entry((node, about)).or_default();
+            }
+            PageEventKind::Reported { node, about, by } => {
+                if let Some(reporters) = self.0.get_mut(&(node, about)) {
+                    reporters.insert(by);
+                    return Vec::new();
+                }
+            }
+            PageEventKind::ReportOver { node, about, by } => {
+                let reporters = self.0.get_mut(&(node, about));
+                if reporters.is_some_and(|reporters| reporters.remove(&by)) {
+                    return Vec::new();
+                }
+            }
+            PageEventKind::Cleared { node, about } => {
+                let reporters = self.0.remove(&(node, about)).unwrap_or_default();
+                emitted.extend(reporters.into_iter().map(|by| PageEvent {
+                    at: event.at,
+                    found: true,
+                    sent: None,
+                    what: PageEventKind::Reported { node, about, by },
+                }));
+            }
+            PageEventKind::Forgotten { node, about } => {
+                self.0.remove(&(node, about));
+            }
+            PageEventKind::Up { node, how: "started" } => self.0.retain(|&(who, _), _| who != node),
+            _ => {}
+        }
+        emitted.insert(0, event);
+        emitted
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn emitted_counts(events: Vec<PageEventKind>) -> Vec<usize> {
+        let mut surplus = RedundantReports::default();
+        let events =
+            events.into_iter().map(|what| PageEvent { at: 0, found: false, sent: None, what });
+        events.map(|event| surplus.filter(event).len()).collect()
+    }
+
+    #[test]
+    fn redundant_reports_are_deferred_until_fail_clears() {
+        let (node, about) = (1, 0);
+        let fail = || PageEventKind::Fail {
+            node,
+            about,
+            by: None,
+            reporters: vec![2],
+            needed: 2,
+            missed: vec![],
+        };
+        let reported = |by| PageEventKind::Reported { node, about, by };
+        let over = |by| PageEventKind::ReportOver { node, about, by };
+        let cleared = PageEventKind::Cleared { node, about };
+        let events = vec![
+            reported(2),
+            fail(),
+            reported(3),
+            reported(4),
+            over(2),
+            over(3),
+            cleared,
+            reported(3),
+        ];
+        assert_eq!(emitted_counts(events), [1, 1, 0, 0, 1, 0, 2, 1]);
+    }
+}

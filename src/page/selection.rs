@@ -1,0 +1,90 @@
+//! Selects the nodes to display. For a large cluster, only the shards with activity are shown.
+
+use std::collections::BTreeSet;
+
+use crate::page::NODES_MAX;
+use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::FailEvidence;
+use sim_runner::story::timeline::Shard;
+use sim_runner::story::{Act, Story, Timeline, StoryEvent};
+
+#[derive(Debug, Default)]
+pub(super) struct ShownNodes(BTreeSet<NodeNo>);
+
+impl ShownNodes {
+    /// Selects whole shards, up to `NODES_MAX` nodes. If `chosen` is not empty, only the shards of
+    /// those nodes are selected.
+    pub(super) fn of(story: &Story<'_>, timeline: &Timeline, chosen: &[NodeNo]) -> ShownNodes {
+        let roster = &story.plan.roster;
+        if chosen.is_empty() && roster.members().count() <= NODES_MAX {
+            return ShownNodes(roster.members().collect());
+        }
+        let wanted = if chosen.is_empty() { active_nodes(story, timeline) } else { chosen.to_vec() };
+        let mut selected = ShownNodes::default();
+        let mut seen = BTreeSet::new();
+        for node in wanted.into_iter().filter(|&node| seen.insert(node)) {
+            // A standalone server does not belong to any shard.
+            let has_it = |shard: &&Shard| shard.master == node || shard.replicas.contains(&node);
+            timeline.shards.iter().find(has_it).into_iter().for_each(|shard| selected.add(shard));
+        }
+        if selected.0.is_empty() {
+            timeline.shards.iter().for_each(|shard| selected.add(shard));
+        }
+        selected
+    }
+
+    fn add(&mut self, shard: &Shard) {
+        let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());
+        if self.0.contains(&shard.master) || self.0.len() + nodes.clone().count() <= NODES_MAX {
+            self.0.extend(nodes);
+        }
+    }
+
+    pub(super) fn has(&self, node: NodeNo) -> bool {
+        self.0.contains(&node)
+    }
+}
+
+/// Returns the nodes involved in the run, most relevant first. Nodes that fail, start or take over
+/// come before those that only detect a failure.
+fn active_nodes(story: &Story<'_>, timeline: &Timeline) -> Vec<NodeNo> {
+    let (mut first, mut then) = (Vec::new(), Vec::new());
+    for turn in story.turns.iter().filter(|turn| turn.at >= timeline.zero && !turn.is_found) {
+        first.extend(acting_node(story, turn));
+        match &turn.act {
+            Act::Fault(Fault::Partition(groups)) => first.extend(interleave(groups)),
+            Act::Fault(fault) => first.extend(fault.nodes()),
+            Act::Notice(node, Notice::Fail { about, by: FailEvidence::Majority { .. } }) => {
+                first.extend(story.node(*about));
+                then.push(*node);
+            }
+            _ => {}
+        }
+    }
+    first.into_iter().chain(then).collect()
+}
+
+/// Returns the node that starts, stops, changes role or gains slots in this event.
+fn acting_node(story: &Story<'_>, turn: &StoryEvent) -> Option<NodeNo> {
+    match turn.act {
+        Act::Started(node, _) | Act::Crashed(node) | Act::Ended(node, _) => Some(node),
+        Act::Notice(node, notice) => match notice {
+            Notice::Candidate { .. }
+            | Notice::Promoted { .. }
+            | Notice::Yields(_)
+            | Notice::SlotMigration { .. }
+            | Notice::Migrated { .. } => Some(node),
+            Notice::Slots { to: Some(to), .. } => story.node(to).filter(|&to| to == node),
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// Interleaves the groups of a partition so that every side is represented on the page.
+fn interleave(groups: &[Vec<NodeNo>]) -> impl Iterator<Item = NodeNo> {
+    let longest = groups.iter().map(Vec::len).max().unwrap_or(0);
+    (0..longest).flat_map(|at| groups.iter().filter_map(move |group| group.get(at).copied()))
+}

@@ -1,0 +1,131 @@
+//! Coalesces slot ownership changes. Resharding moves slots one at a time, and a single message
+//! about scattered slots produces one change per range, which would flood the page with events.
+
+use std::collections::BTreeMap;
+
+use crate::page::event::{PageEvent, PageEventKind};
+use sim_engine::network::NodeNo;
+
+/// The window, in microseconds, within which a node's slot changes are merged.
+const MERGE_WINDOW: u64 = 250_000;
+
+/// An event list that merges consecutive slot changes as they are added.
+#[derive(Default)]
+pub(super) struct PageEvents {
+    events: Vec<PageEvent>,
+    /// The most recent slot changes of each node, which later changes may be merged into.
+    open: BTreeMap<u32, OpenEvent>,
+}
+
+struct OpenEvent {
+    since: u64,
+    until: u64,
+    /// Indices into the event list. If there is more than one, the events have the same timestamp.
+    events: Vec<usize>,
+}
+
+impl PageEvents {
+    /// Appends an event, or merges it into an earlier slot change.
+    pub(super) fn add(&mut self, mut event: PageEvent) {
+        if let PageEventKind::Slots { node, ref mut runs, from, to } = event.what {
+            if let Some(earlier) = self.earlier(node, event.at, (from, to)) {
+                return extend(earlier, event.at, runs);
+            }
+            let (at, place) = (event.at, self.events.len());
+            match self.open.get_mut(&node) {
+                Some(open) if open.until == at => open.events.push(place),
+                _ => {
+                    self.open.insert(node, OpenEvent { since: at, until: at, events: vec![place] });
+                }
+            }
+        }
+        self.events.push(event);
+    }
+
+    /// Stops merging into this node's earlier slot changes, so that they stay ordered before its
+    /// next event.
+    pub(super) fn flush_node(&mut self, node: NodeNo) {
+        self.open.remove(&node.0);
+    }
+
+    /// Returns the earlier event that this slot change can be merged into, if any.
+    fn earlier(
+        &mut self,
+        node: u32,
+        at: u64,
+        way: (Option<u32>, Option<u32>),
+    ) -> Option<&mut PageEvent> {
+        let open = self.open.get_mut(&node)?;
+        let is_same = |place: &&usize| match self.events[**place].what {
+            PageEventKind::Slots { from, to, .. } => (from, to) == way,
+            _ => false,
+        };
+        let place = *open.events.iter().find(is_same)?;
+        let is_now = open.until == at;
+        let is_soon = open.events.len() == 1 && at - open.since <= MERGE_WINDOW;
+        if !is_now && !is_soon {
+            return None;
+        }
+        open.until = at;
+        Some(&mut self.events[place])
+    }
+
+    /// Returns all events, sorted by time.
+    pub(super) fn events(mut self) -> Vec<PageEvent> {
+        self.events.sort_by_key(|event| event.at);
+        self.events
+    }
+}
+
+/// Adds slot ranges to an event and advances its timestamp to `now`.
+fn extend(event: &mut PageEvent, now: u64, more: &[(u16, u16)]) {
+    event.at = now;
+    let PageEventKind::Slots { runs, .. } = &mut event.what else { return };
+    for &(first, last) in more {
+        match runs.last_mut() {
+            Some(before) if before.1.checked_add(1) == Some(first) => before.1 = last,
+            _ => runs.push((first, last)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Merges moves given as (time, node, from, to, slot), and returns (time, node, number of
+    /// ranges) for each resulting event.
+    fn joined(moves: &[(u64, u32, u32, u32, u16)]) -> Vec<(u64, u32, usize)> {
+        let mut all = PageEvents::default();
+        for &(at, node, from, to, slot) in moves {
+            let runs = vec![(slot, slot)];
+            let what = PageEventKind::Slots { node, runs, from: Some(from), to: Some(to) };
+            all.add(PageEvent { at, found: false, sent: None, what });
+        }
+        let summary = |event: &PageEvent| match &event.what {
+            PageEventKind::Slots { node, runs, .. } => (event.at, *node, runs.len()),
+            _ => unreachable!("the test only adds slot events"),
+        };
+        all.events().iter().map(summary).collect()
+    }
+
+    #[test]
+    fn consecutive_slot_moves_are_merged() {
+        let moves =
+            [(10, 7, 0, 1, 5), (12, 8, 0, 1, 5), (30_000, 7, 0, 1, 6), (31_000, 8, 0, 1, 6)];
+        assert_eq!(joined(&moves), [(30_000, 7, 1), (31_000, 8, 1)]);
+        assert_eq!(joined(&[(10, 7, 0, 1, 5), (400_000, 7, 0, 1, 6)]).len(), 2);
+    }
+
+    #[test]
+    fn scattered_slots_are_grouped_by_owner() {
+        let moves = [(10, 7, 0, 1, 1), (10, 7, 0, 2, 2), (10, 7, 0, 1, 3), (10, 7, 0, 2, 4)];
+        assert_eq!(joined(&moves), [(10, 7, 2), (10, 7, 2)]);
+    }
+
+    #[test]
+    fn merging_preserves_the_order_of_moves() {
+        let moves = [(10, 7, 0, 1, 1), (20, 7, 1, 2, 1), (30, 7, 0, 1, 2)];
+        assert_eq!(joined(&moves), [(10, 7, 1), (20, 7, 1), (30, 7, 1)]);
+    }
+}

@@ -1,0 +1,65 @@
+//! Errors in the form that the playground needs to display and underline them.
+
+use serde::Serialize;
+
+use sim_scenario::diagnostic::{Diagnostic, Rejected};
+use sim_scenario::source::Source;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub(super) struct PageError {
+    message: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    label: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hint: Option<String>,
+    /// The 1-based line number, or `None` if the error has no location.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    line: Option<usize>,
+    /// The range to underline, in UTF-16 code units to match JavaScript string indices.
+    from: usize,
+    to: usize,
+}
+
+impl PageError {
+    /// Creates an error without a source location.
+    pub(super) fn plain(message: impl Into<String>) -> PageError {
+        PageError { message: message.into(), ..PageError::default() }
+    }
+
+    pub(super) fn hint(self, hint: impl Into<String>) -> PageError {
+        PageError { hint: Some(hint.into()), ..self }
+    }
+
+    pub(super) fn at(source: &Source, diagnostic: &Diagnostic) -> PageError {
+        let text = &source.file().text;
+        let units = |end: usize| -> usize {
+            let before = text.char_indices().take_while(|&(at, _)| at < end);
+            before.map(|(_, c)| c.len_utf16()).sum()
+        };
+        PageError {
+            message: diagnostic.message.clone(),
+            label: diagnostic.label.clone(),
+            hint: diagnostic.hint.clone(),
+            line: Some(source.location(diagnostic.span.start).line),
+            from: units(diagnostic.span.start),
+            to: units(diagnostic.span.end),
+        }
+    }
+}
+
+/// Converts all diagnostics of a rejected scenario.
+pub(super) fn of(rejected: &Rejected) -> Vec<PageError> {
+    rejected
+        .diagnostics
+        .iter()
+        .map(|diagnostic| PageError::at(&rejected.source, diagnostic))
+        .collect()
+}
+
+/// Converts diagnostics without their locations, for errors in text that the editor does not show.
+pub(super) fn without_locations(rejected: &Rejected) -> Vec<PageError> {
+    of(rejected)
+        .into_iter()
+        .map(|mistake| PageError { line: None, from: 0, to: 0, ..mistake })
+        .collect()
+}

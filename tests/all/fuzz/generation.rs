@@ -1,0 +1,116 @@
+//! Tests of fuzzing profiles, and that each seed keeps generating the same test case across
+//! releases.
+
+use redis_cluster_sim::fuzz::campaign::Campaign;
+use redis_cluster_sim::fuzz::kind::FaultKind;
+use redis_cluster_sim::fuzz::profile::Profile;
+use redis_cluster_sim::fuzz::trial;
+use redis_cluster_sim::report::fuzz::replay;
+use redis_cluster_sim::rng::Seed;
+
+/// The default profile as written by version 0.1.0, which could not yet add nodes or change
+/// settings.
+const EARLIER_PROFILE: &str = include_str!("../../data/campaign/profile.toml");
+/// The test cases that version 0.1.0 generated from that profile for seeds 0 to 50.
+const EARLIER_PLANS: &str = include_str!("../../data/campaign/plans.txt");
+
+fn campaign(profile: &str) -> Campaign {
+    let profile = Profile::read("profile.toml", profile.as_bytes()).unwrap();
+    Campaign { profile, ground: None }
+}
+
+#[test]
+fn old_campaign_seeds_generate_the_same_test_cases() {
+    let campaign = campaign(EARLIER_PROFILE);
+    let plan = |seed| replay::text(&campaign.plan(Seed(seed)));
+    let plans: String = (0..=50).map(plan).collect();
+    for (now, before) in plans.lines().zip(EARLIER_PLANS.lines()) {
+        assert_eq!(now, before);
+    }
+    assert_eq!(plans, EARLIER_PLANS);
+}
+
+#[test]
+fn profile_round_trips_through_toml() {
+    for profile in [
+        Profile::default(),
+        Profile::named("partitions").unwrap(),
+        campaign(EARLIER_PROFILE).profile,
+    ] {
+        assert_eq!(campaign(&profile.to_toml()).profile, profile);
+    }
+}
+
+#[test]
+fn omitted_weights_keep_their_defaults() {
+    let profile = campaign("[weights]\nkill = 3").profile;
+    let is_usual = |kind: &FaultKind| profile.weight(*kind) == kind.default_weight();
+    assert_eq!(
+        FaultKind::all().filter(|kind| !is_usual(kind)).collect::<Vec<_>>(),
+        [FaultKind::Kill]
+    );
+    assert_eq!(profile.settings, Profile::default().settings);
+}
+
+#[test]
+fn every_generated_test_case_loads() {
+    let campaign = campaign("");
+    for seed in (0..300).map(Seed) {
+        if let Err(rejected) = trial::load(&campaign.plan(seed)) {
+            panic!("{seed:?}: {}", rejected.render());
+        }
+    }
+}
+
+#[test]
+fn permanent_kills_leave_each_shard_a_node() {
+    let mut campaign = campaign("masters = 3\nreplicas-per-master = 2\nsteps = 20");
+    FaultKind::all().for_each(|kind| campaign.profile.set_weight(kind, 0));
+    campaign.profile.set_weight(FaultKind::KillForGood, 1);
+    let mut most = 0;
+    for seed in (0..200).map(Seed) {
+        let text = replay::text(&campaign.plan(seed));
+        let names = text.lines().filter_map(|line| line.split_once(" kill ")?.1.split('"').next());
+        let dead: Vec<u32> = names.map(|name| name.parse::<u32>().unwrap() - 7000).collect();
+        for shard in 0..3 {
+            assert!(dead.iter().filter(|node| **node % 3 == shard).count() < 3, "{text}");
+        }
+        most = most.max(dead.len());
+    }
+    assert_eq!(most, 3);
+}
+
+#[test]
+fn generated_settings_differ_from_the_defaults() {
+    let drawn = |version: &str| {
+        let lines = "[settings]\nrepl-diskless-sync = [\"no\", \"yes\"]\nappendonly = [\"no\"]";
+        let campaign = campaign(&format!("version = \"{version}\"\n{lines}"));
+        let plans = (0..50).map(|seed| replay::text(&campaign.plan(Seed(seed))));
+        plans.collect::<String>()
+    };
+    for (version, usual, other) in [("6.2.3", "false", "true"), ("valkey-9.1", "true", "false")] {
+        let plans = drawn(version);
+        assert!(plans.contains(&format!("repl-diskless-sync = {other}")), "{version}");
+        assert!(!plans.contains("appendonly"), "{version}");
+        // An upgrade test case may start on an older version with a different default, so skip
+        // those.
+        let version = format!("version = \"{version}\"");
+        let is_own = |plan: &&str| plan.contains(&version);
+        let own: Vec<&str> = plans.split("title = ").filter(is_own).collect();
+        assert!(!own.is_empty());
+        let has_usual = |plan: &&str| plan.contains(&format!("repl-diskless-sync = {usual}"));
+        assert!(!own.iter().any(has_usual));
+    }
+}
+
+#[test]
+fn manual_shows_the_default_profile() {
+    const PAGE: &str = include_str!("../../../docs/fuzzing.md");
+    let blocks = PAGE.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let is_profile = |block: &&str| block.contains("[settings]");
+    let profiles: Vec<Profile> =
+        blocks.filter(is_profile).map(|block| campaign(block).profile).collect();
+    assert_eq!(profiles.len(), 2);
+    assert_eq!(profiles[0].dead_for_good, 2);
+    assert_eq!(profiles[1], Profile::default());
+}
