@@ -291,7 +291,10 @@ extend! {
             visible = sim_scenario::visible {
                 pub use self::{first_control as first_obeyed, sanitised as cited};
             }
-            words = sim_scenario::words { pub use self::ArgTemplate as Counted; }
+            words = sim_scenario::words {
+                pub use self::ArgTemplate as Counted;
+                pub use crate::compat::script::bad_unit;
+            }
         }
     }
     shell = sim_scenario::shell {

@@ -23,7 +23,7 @@ function actionsFor(node) {
   return [
     ...actions.map(([text, step]) => ({ text, title: step(node), act: () => act(step(node)) })),
     // An alternative to dragging, for touch and keyboard users.
-    { text: "Cut line to…", title: `Block traffic in both directions between ${name} and another node`, choices: others, act: (other) => toggleLink(name, other, false) },
+    { text: "Cut link to…", title: `Block traffic in both directions between ${name} and another node`, choices: others, act: (other) => toggleLink(name, other, false) },
     ...(cut.length ? [{ text: "Heal network", title: "heal", act: () => act("heal") }] : []),
     { text: "Terminal", title: `Send commands to ${name}`, act: () => $("command").focus() },
   ];

@@ -44,7 +44,10 @@ pub(super) struct PlayerStep {
 }
 
 /// Returns the steps in `plan` that are not part of the challenge's own scenario.
-pub(super) fn added_steps(challenge: &Challenge, plan: &Plan) -> Result<Vec<PlayerStep>, Box<Rejected>> {
+pub(super) fn added_steps(
+    challenge: &Challenge,
+    plan: &Plan,
+) -> Result<Vec<PlayerStep>, Box<Rejected>> {
     let base = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
     let mut given: Vec<Vec<String>> = base.steps.iter().map(|step| step.lines()).collect();
     let mut clock = Span::ZERO;
@@ -73,7 +76,10 @@ pub(super) fn wait_duration(text: &str) -> Option<Span> {
 }
 
 /// Parses one step per line, skipping blank lines and comments.
-pub(super) fn parse_steps(name: &str, lines: &str) -> Result<(Vec<PlayerStep>, Source), Box<Rejected>> {
+pub(super) fn parse_steps(
+    name: &str,
+    lines: &str,
+) -> Result<(Vec<PlayerStep>, Source), Box<Rejected>> {
     let mut clock = Span::ZERO;
     let mut found = Vec::new();
     let mut begin = 0;
@@ -138,14 +144,20 @@ pub(super) fn judge(
     }
     script.extend(challenge.steps.iter().map(|step| line(step)));
     let plan = load(&challenge.name, to_toml(&file)?.as_bytes(), &[])?;
-    let options =
-        Options { without_logs: true, judged: challenge.target_invariant.is_some(), ..Options::default() };
+    let options = Options {
+        without_logs: true,
+        judged: challenge.target_invariant.is_some(),
+        ..Options::default()
+    };
     let story = Story::of(&plan, &options, &mut Silence);
     if let Some(why) = unmet_goal(challenge, &plan, &story) {
         return Ok(AttemptResult::NotYet(why));
     }
     let scored = player_steps.iter().filter(|step| !is_read_only(&step.text, &nodes));
-    Ok(AttemptResult::Done(ChallengeSolution { steps: scored.count(), moments: summary(challenge, &story) }))
+    Ok(AttemptResult::Done(ChallengeSolution {
+        steps: scored.count(),
+        moments: summary(challenge, &story),
+    }))
 }
 
 /// Returns the delay of an `after` step.
@@ -161,15 +173,13 @@ fn check_step(
     nodes: &[String],
     end: Span,
 ) -> Option<Diagnostic> {
-    if !is_read_only(&step.text, nodes) && !challenge.tools.iter().any(|tool| tool.matches(&step.text, nodes))
+    if !is_read_only(&step.text, nodes)
+        && !challenge.tools.iter().any(|tool| tool.matches(&step.text, nodes))
     {
         let tools: Vec<String> = challenge.tools.iter().map(|tool| format!("`{tool}`")).collect();
         let label = format!("expected {}", tools.join(" or "));
-        let diagnostic = Diagnostic::new(
-            "this step is not allowed in this challenge",
-            step.span.clone(),
-            label,
-        );
+        let diagnostic =
+            Diagnostic::new("this step is not allowed in this challenge", step.span.clone(), label);
         return Some(diagnostic.hint(format!("the nodes are {}", nodes.join(", "))));
     }
     let message = format!("this step is too late: the challenge ends after {}", human(end));
@@ -186,7 +196,9 @@ fn unmet_goal(challenge: &Challenge, plan: &Plan, story: &Story<'_>) -> Option<S
         let is_goal = challenge.steps.iter().any(|asked| asked == step);
         let condition = step.strip_prefix("expect ").filter(|_| is_goal);
         return Some(match condition {
-            Some(condition) => format!("the goal requires `{condition}`, but {}", failure.finding()),
+            Some(condition) => {
+                format!("the goal requires `{condition}`, but {}", failure.finding())
+            }
             None => format!("step `{step}` failed: {}, {}", failure.message, failure.label),
         });
     }
@@ -209,7 +221,8 @@ fn summary(challenge: &Challenge, story: &Story<'_>) -> Vec<(Span, String)> {
     if let Some(surplus) = events.len().checked_sub(MOMENTS_MAX) {
         events.drain(MOMENTS_MAX / 2..MOMENTS_MAX / 2 + surplus);
     }
-    let violation = story.breaches.iter().find(|breach| Some(breach.invariant) == challenge.target_invariant);
+    let violation =
+        story.breaches.iter().find(|breach| Some(breach.invariant) == challenge.target_invariant);
     if let Some(breach) = violation {
         let nodes = match breach.nodes.as_slice() {
             [] => String::new(),

@@ -55,7 +55,8 @@ impl FromStr for ChallengeLink {
 
     fn from_str(text: &str) -> Result<ChallengeLink, BadLink> {
         let mut parts = text.split('.');
-        let version: u32 = parts.next().and_then(|version| version.parse().ok()).ok_or(BadLink::Damaged)?;
+        let version: u32 =
+            parts.next().and_then(|version| version.parse().ok()).ok_or(BadLink::Damaged)?;
         if version > LINK_VERSION {
             return Err(BadLink::Later);
         }
@@ -95,7 +96,9 @@ mod tests {
 
     #[test]
     fn invalid_link_reports_the_reason() {
-        assert!(error_text("2.lost-write.3").starts_with("this link was created by a newer version"));
+        assert!(
+            error_text("2.lost-write.3").starts_with("this link was created by a newer version")
+        );
         for damaged in [
             "",
             "1",

@@ -112,7 +112,8 @@ impl Challenge {
     /// # Errors
     /// Returns an error if the challenge does not exist or its file is invalid.
     pub fn named(query: &str) -> Result<Challenge, ChallengeError> {
-        let is_match = |(number, name): &(usize, &str)| *name == query || number.to_string() == query;
+        let is_match =
+            |(number, name): &(usize, &str)| *name == query || number.to_string() == query;
         let found = (1..).zip(names()).find(is_match);
         let (number, name) = found.ok_or_else(|| ChallengeError::Unknown(query.to_owned()))?;
         let mut files = CHALLENGES.files();

@@ -48,7 +48,13 @@ pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
 
 fn list(sheet: &mut LessonWriter<'_>) -> CliResult {
     for challenge in Challenge::all()? {
-        writeln!(sheet.out, "{:>2}  {:<15} {}", challenge.number, challenge.name, challenge.line())?;
+        writeln!(
+            sheet.out,
+            "{:>2}  {:<15} {}",
+            challenge.number,
+            challenge.name,
+            challenge.line()
+        )?;
     }
     writeln!(sheet.out, "\nRun `sim challenge 1` to see the first challenge.")?;
     Ok(ExitStatus::Success)

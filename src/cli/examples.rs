@@ -37,7 +37,8 @@ fn text(name: &str) -> CliResult<&'static [u8]> {
     BuiltIn::named(name).map(|shipped| shipped.text()).ok_or_else(|| {
         let known: Vec<String> = BuiltIn::all().map(|shipped| shipped.name()).collect();
         let hint = suggest::hint(name, known.iter().map(String::as_str).collect::<Vec<_>>());
-        let hint = hint.unwrap_or_else(|| "run `sim examples` to list the built-in scenarios".to_owned());
+        let hint =
+            hint.unwrap_or_else(|| "run `sim examples` to list the built-in scenarios".to_owned());
         CliError::Usage(format!("no built-in scenario named `@{name}`"), hint)
     })
 }
@@ -79,7 +80,10 @@ mod tests {
         for path in ["elsewhere/scenarios/tutorial.toml", "tutorial", "tutorial.toml"] {
             assert_eq!(hint(path), "use `@tutorial` for the built-in scenario");
         }
-        assert!(hint("refused_for_ever").ends_with("`@found/refused_for_ever` for the built-in scenario"));
+        assert!(
+            hint("refused_for_ever")
+                .ends_with("`@found/refused_for_ever` for the built-in scenario")
+        );
         assert!(hint("tutorail").contains("`@tutorial`"));
         assert_eq!(hint("mine.toml"), "");
     }

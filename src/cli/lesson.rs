@@ -11,8 +11,8 @@ use crate::cli::load::{load_text, name, text};
 use crate::cli::new::write_new;
 use crate::cli::progress::Progress;
 use crate::cli::terminal::width;
-use crate::shipped::{GLOSSARY, BuiltIn};
-use sim_runner::lesson::{GoalResult, FigureError, starting_scenario, judge, prepare_figure};
+use crate::shipped::{BuiltIn, GLOSSARY};
+use sim_runner::lesson::{FigureError, GoalResult, judge, prepare_figure, starting_scenario};
 use sim_runner::report::lesson::{LearnerView, LessonWriter};
 use sim_runner::report::transcript::Transcript;
 use sim_runner::report::width::Width;
@@ -79,7 +79,8 @@ fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
         // A bare word is more likely a mistyped lesson than a missing file.
         Err(_) if !requested.contains(['.', '/', '@', '-']) && !Path::new(requested).exists() => {
             let message = format!("no lesson `{}`", Visible(requested));
-            let hint = format!("lessons are numbered from 1 to {count}; run `sim lesson` to list them");
+            let hint =
+                format!("lessons are numbered from 1 to {count}; run `sim lesson` to list them");
             return Err(CliError::Usage(message, hint));
         }
         Err(_) => PathBuf::from(requested),
@@ -94,7 +95,10 @@ fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
     let plan = load_text(&path, &bytes, &[])?;
     let lesson = plan.lesson.clone().ok_or_else(|| {
         let message = format!("`{}` is not a lesson", Visible(requested));
-        CliError::usage(message, "a lesson is a scenario with a `[lesson]` table (see `sim help lessons`)")
+        CliError::usage(
+            message,
+            "a lesson is a scenario with a `[lesson]` table (see `sim help lessons`)",
+        )
     })?;
     Ok(OpenLesson { argument: requested.to_owned(), path, bytes, plan, lesson })
 }
@@ -130,7 +134,11 @@ fn teach(found: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliResu
         Some(Check::Goal(Goal { text, .. })) => {
             sheet.heading("Your turn")?;
             sheet.paragraph(text)?;
-            writeln!(sheet.out, "\n  sim lesson {} --solution mine.toml", Visible(&found.argument))?;
+            writeln!(
+                sheet.out,
+                "\n  sim lesson {} --solution mine.toml",
+                Visible(&found.argument)
+            )?;
         }
         None => {}
     }
@@ -195,7 +203,8 @@ fn figures(found: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliRe
 }
 
 fn export(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult {
-    let scenario = starting_scenario(&name(&found.path), &found.bytes).map_err(CliError::Rejected)?;
+    let scenario =
+        starting_scenario(&name(&found.path), &found.bytes).map_err(CliError::Rejected)?;
     let scenario = format!("{}\n{scenario}", task(found, file));
     if let Some(name) = write_new(file, &scenario, out)? {
         writeln!(out, "Created {}. Add your steps before its last `wait`.", Visible(&name))?;
@@ -240,7 +249,9 @@ fn check(found: &OpenLesson, file: &Path, sheet: &mut LessonWriter<'_>) -> CliRe
             return Ok(ExitStatus::Success);
         }
         GoalResult::NotYet(why) => sheet.paragraph(&format!("Not yet: {why}"))?,
-        GoalResult::NotThisWay(step) => sheet.paragraph(&format!("This step is not allowed here: {step}"))?,
+        GoalResult::NotThisWay(step) => {
+            sheet.paragraph(&format!("This step is not allowed here: {step}"))?
+        }
     }
     Ok(ExitStatus::Failure)
 }

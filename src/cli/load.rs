@@ -41,7 +41,9 @@ pub(super) fn version_of(nodes: &Path, listing: &[u8], conf: Option<&Path>) -> &
     };
     let Some((file, origin)) = of_listing.or_else(of_conf) else { return Version::newest() };
     let version = origin.version();
-    print_notes(&[format!("{file} comes from {origin}, so the nodes are simulated as `{version}` (see --as)")]);
+    print_notes(&[format!(
+        "{file} comes from {origin}, so the nodes are simulated as `{version}` (see --as)"
+    )]);
     version
 }
 

@@ -12,13 +12,11 @@ pub(super) fn named(option: &str, names: &[String], plan: &Plan) -> CliResult<Ve
     let find = |name: &String| {
         plan.roster.find(name).map_err(|_| {
             let known = plan.roster.names();
-            let range = || Some(format!("the nodes are named {} to {}", known.first()?, known.last()?));
+            let range =
+                || Some(format!("the nodes are named {} to {}", known.first()?, known.last()?));
             let known_names = known.iter().map(String::as_str).collect::<Vec<_>>();
             let hint = suggest::hint(name, known_names).or_else(range);
-            CliError::Usage(
-                format!("`{option} {name}`: no such node"),
-                hint.unwrap_or_default(),
-            )
+            CliError::Usage(format!("`{option} {name}`: no such node"), hint.unwrap_or_default())
         })
     };
     let nodes: CliResult<BTreeSet<NodeNo>> = names.iter().map(find).collect();

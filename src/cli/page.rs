@@ -9,7 +9,7 @@ use crate::cli::load::{load, load_changed, load_to_run, name};
 use crate::cli::nodes::named;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, ProgressSink};
-use crate::page::{NODES_MAX, RecordedRun, PageRun, html};
+use crate::page::{NODES_MAX, PageRun, RecordedRun, html};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::Silence;
 use sim_scenario::plan::Plan;
@@ -74,7 +74,8 @@ fn selected_nodes(names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
     if nodes.len() <= NODES_MAX {
         return Ok(nodes);
     }
-    let message = format!("a page can show at most {NODES_MAX} nodes, but {} were selected", nodes.len());
+    let message =
+        format!("a page can show at most {NODES_MAX} nodes, but {} were selected", nodes.len());
     let hint = "each node selects its whole shard, so name only one node per shard".to_owned();
     Err(CliError::Usage(message, hint))
 }

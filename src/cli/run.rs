@@ -6,7 +6,7 @@ use crate::cli::args::{RunArgs, RunFormat};
 use crate::cli::error::{CliResult, ExitStatus, print_failure, time};
 use crate::cli::load::load_to_run;
 use crate::cli::nodes::named;
-use crate::cli::progress::{Progress, Stopwatch, ProgressSink};
+use crate::cli::progress::{Progress, ProgressSink, Stopwatch};
 use crate::cli::terminal::width;
 use sim_runner::report::invariants::ViolationReport;
 use sim_runner::report::json::JsonLines;

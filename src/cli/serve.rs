@@ -70,7 +70,8 @@ fn serve(
     let session = begin().map_err(|rejected| origin.error(&rejected))?;
     imported.close();
     if args.speed != ServeSpeed::Real && session.plan().nodes.iter().any(|node| node.real) {
-        let message = "`--speed` cannot be used with real servers, which run on the wall clock".to_owned();
+        let message =
+            "`--speed` cannot be used with real servers, which run on the wall clock".to_owned();
         return Err(CliError::usage(message, "remove `--speed`").into());
     }
     let virtual_nodes = session.plan().nodes.iter().filter(|node| !node.real);
@@ -148,7 +149,10 @@ fn scenario(
 }
 
 fn cannot_start(error: RealError) -> CliError {
-    CliError::usage(error.to_string(), "the arguments after `--` must be a command and its arguments")
+    CliError::usage(
+        error.to_string(),
+        "the arguments after `--` must be a command and its arguments",
+    )
 }
 
 fn control_port(args: &ServeArgs, nodes: &[SocketAddr]) -> CliResult<u16> {
@@ -169,7 +173,9 @@ fn raise_file_limit() {
 
 fn server_error(error: ServerError) -> CliError {
     let hint = match &error {
-        ServerError::Port { .. } => "choose other ports with `--port N`, or free ones with `--port 0`",
+        ServerError::Port { .. } => {
+            "choose other ports with `--port N`, or free ones with `--port 0`"
+        }
         ServerError::Elsewhere(_) => {
             "clients would be redirected to another machine; give the nodes local addresses"
         }

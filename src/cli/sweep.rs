@@ -126,7 +126,8 @@ fn reject_seed_override(args: &SweepArgs) -> CliResult<()> {
     for pair in args.set.iter().chain(&args.vary) {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         if key.trim().trim_matches(['"', '\'']) == "seed" {
-            let message = format!("`--set {pair}` has no effect, because `--seeds` selects the seeds");
+            let message =
+                format!("`--set {pair}` has no effect, because `--seeds` selects the seeds");
             let hint = format!("to run a single seed, use `--seeds {}`", value.trim());
             return Err(CliError::Usage(message, hint));
         }
@@ -140,7 +141,8 @@ fn reject_seed_override(args: &SweepArgs) -> CliResult<()> {
 fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
     let requested: Result<Vec<Vec<Measure>>, BadMeasure> =
         args.measure.iter().map(|text| Measure::parse_all(text, plan)).collect();
-    let requested = requested.map_err(|BadMeasure { message, hint }| CliError::Usage(message, hint))?;
+    let requested =
+        requested.map_err(|BadMeasure { message, hint }| CliError::Usage(message, hint))?;
     let requested = requested.concat();
     for (at, measure) in requested.iter().enumerate() {
         if requested[..at].contains(measure) {

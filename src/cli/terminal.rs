@@ -16,5 +16,8 @@ pub(super) fn width() -> Width {
     }
     let from_env = env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
     let detected = || terminal_size_of(io::stdout()).map(|(Columns(columns), _)| columns.into());
-    from_env.or_else(detected).filter(|columns| *columns > 0).map_or(Width::default(), Width::of_terminal)
+    from_env
+        .or_else(detected)
+        .filter(|columns| *columns > 0)
+        .map_or(Width::default(), Width::of_terminal)
 }

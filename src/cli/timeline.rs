@@ -52,7 +52,11 @@ pub(super) fn run(
 }
 
 /// Runs a plan and records its events.
-pub(super) fn record<'a>(plan: &'a Plan, options: &Options, attention: &RecordingOptions) -> Story<'a> {
+pub(super) fn record<'a>(
+    plan: &'a Plan,
+    options: &Options,
+    attention: &RecordingOptions,
+) -> Story<'a> {
     let progress = &Progress::of_run(plan, options.until);
     Story::with_options(plan, options, attention, &mut ProgressSink { sink: Silence, progress })
 }

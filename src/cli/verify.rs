@@ -48,7 +48,9 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
         let message = format!("no redis-cli found next to {}", program.path.display());
         CliError::usage(message, "pass its path with `--cli`")
     })?;
-    if let Some(address) = plan.nodes.iter().map(|node| node.address).find(|it| it.ip() != DEFAULT_IP) {
+    if let Some(address) =
+        plan.nodes.iter().map(|node| node.address).find(|it| it.ip() != DEFAULT_IP)
+    {
         print_notes(&[format!(
             "real servers all run on this machine, so {address} is mapped to a port on 127.0.0.1"
         )]);

@@ -23,11 +23,7 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
     let requested = args.version.iter().map(|text| named(text)).collect::<Result<Vec<_>, _>>()?;
     match requested[..] {
         [(name, version)] => {
-            writeln!(
-                out,
-                "{name} is {}. Rules added since Redis 6.2.3:",
-                version.title()
-            )?;
+            writeln!(out, "{name} is {}. Rules added since Redis 6.2.3:", version.title())?;
             write_rules(out, |rule| version.has(rule))?;
         }
         [one, other, ..] => {

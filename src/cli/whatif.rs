@@ -15,10 +15,10 @@ use sim_scenario::listing::read_for_analysis;
 use sim_scenario::{FileSource as _, draft};
 use sim_tools::diagnosis::Diagnosis;
 use sim_tools::report::whatif::{
-    Cases, NODE_TIMEOUT, RULES, WhatifCaseResult, Varied, WhatifReport, csv, down_already, is_down_already,
-    json,
+    Cases, NODE_TIMEOUT, RULES, Varied, WhatifCaseResult, WhatifReport, csv, down_already,
+    is_down_already, json,
 };
-use sim_tools::whatif::{Answer, TrialRunner, Each, WhatifQuestion, as_typed};
+use sim_tools::whatif::{Answer, Each, TrialRunner, WhatifQuestion, as_typed};
 
 /// The default number of runs.
 const RUNS: u32 = 100;
@@ -139,7 +139,11 @@ struct WhatifRun<'a> {
 impl WhatifRun<'_> {
     /// Calls `answer` with a thread pool while showing progress. `all` is the total number of runs,
     /// if it is known.
-    fn with_progress<T>(&self, all: Option<usize>, answer: impl FnOnce(&TrialRunner<'_>) -> T) -> T {
+    fn with_progress<T>(
+        &self,
+        all: Option<usize>,
+        answer: impl FnOnce(&TrialRunner<'_>) -> T,
+    ) -> T {
         let progress = Progress::start(move |done| match all {
             Some(all) => format!("{done} of {all} runs"),
             None => format!("{done} more runs"),
@@ -149,7 +153,8 @@ impl WhatifRun<'_> {
 
     fn one(&self, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
         let runs = self.question.runs as usize;
-        let answer = self.with_progress(Some(runs), |bench| self.question.answer_without_advice(bench));
+        let answer =
+            self.with_progress(Some(runs), |bench| self.question.answer_without_advice(bench));
         let mut answer = answer.map_err(CliError::Rejected)?;
         let outcome = print_run_failure(&answer, err);
         if outcome != ExitStatus::Success {
@@ -157,7 +162,10 @@ impl WhatifRun<'_> {
         }
         self.with_progress(None, |bench| self.question.advise(bench, &mut answer));
         for error in answer.untested.iter().filter_map(|rejected| rejected.diagnostics.first()) {
-            print_notes(&[format!("a mitigation was not tested: {}: {}", error.message, error.label)]);
+            print_notes(&[format!(
+                "a mitigation was not tested: {}: {}",
+                error.message, error.label
+            )]);
         }
         if self.args.format == WhatifFormat::Text {
             let report = WhatifReport { question: self.question, answer: &answer };
@@ -208,7 +216,10 @@ impl WhatifRun<'_> {
         let cases = self.question.cases(each);
         if cases.is_empty() {
             let message = format!("the cluster has no {} to test", each.word());
-            return Err(CliError::usage(message, "define a zone with `--zone a=10.0.0.1,10.0.1.*`"));
+            return Err(CliError::usage(
+                message,
+                "define a zone with `--zone a=10.0.0.1,10.0.1.*`",
+            ));
         }
         let (kind, nodes) = (each.word(), name(&self.args.nodes));
         let ask = |faults: &[String]| format!("sim whatif {nodes} \"{}\"", faults.join("\" \""));
@@ -217,7 +228,8 @@ impl WhatifRun<'_> {
             (case.name, WhatifQuestion { faults: case.faults, ..self.question.clone() })
         });
         self.try_all(questions.collect(), out, err, |tried, out| {
-            let first = |predicate: fn(&Answer) -> bool| tried.iter().position(|it| predicate(&it.answer));
+            let first =
+                |predicate: fn(&Answer) -> bool| tried.iter().position(|it| predicate(&it.answer));
             let worst = first(|it| !it.is_survived()).or_else(|| first(Answer::needs_a_return));
             let example = match is_down_already(tried) {
                 true => format!("sim diagnose {nodes}"),
@@ -249,7 +261,8 @@ impl WhatifRun<'_> {
             each.collect::<Vec<_>>()
         };
         self.try_all(questions.clone(), out, err, |tried, out| {
-            Varied { key, tried, hasty: &self.with_progress(None, price) }.table_within(width(), out)
+            Varied { key, tried, hasty: &self.with_progress(None, price) }
+                .table_within(width(), out)
         })
     }
 }

@@ -7,7 +7,7 @@ use anstream::adapter::strip_str;
 
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::report::why::{PromptsReport, WhyReport};
-use sim_runner::runner::record::{Record, Silence, Sink, RecordEvent};
+use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink};
 use sim_runner::runner::{self, Options};
 use sim_runner::story::why::{self, Question};
 use sim_runner::story::{RecordingOptions, Story, Timeline};
@@ -39,7 +39,8 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
         let question = Question::parse(query, plan).map_err(|rejected| reason(&rejected))?;
         let judged = matches!(question, Question::Broken(_));
         let options = Options { without_logs: true, judged, ..Options::default() };
-        let story = Story::with_options(plan, &options, &question.recording_options(), &mut Silence);
+        let story =
+            Story::with_options(plan, &options, &question.recording_options(), &mut Silence);
         let answer = why::answer(&story, &question, None);
         let answer = answer.map_err(|none| format!("{}; {}", none.message, none.hint))?;
         WhyReport { question: query, answer: &answer }.text(&mut out)

@@ -49,7 +49,8 @@ impl VirtualClock {
 
     fn wall_time(&self, elapsed: Duration) -> Time {
         let (set, then) = self.anchor;
-        let passed = u64::try_from(elapsed.saturating_sub(then).as_micros()).unwrap_or(u64::MAX / 2);
+        let passed =
+            u64::try_from(elapsed.saturating_sub(then).as_micros()).unwrap_or(u64::MAX / 2);
         set + Span(passed)
     }
 

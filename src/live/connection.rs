@@ -65,7 +65,8 @@ impl RealConnection {
     ) -> Option<ProtocolError> {
         let mut taken = 0;
         self.has_unread = true;
-        while !self.has_backlog && taken < INPUT_TURN && self.has_room() && !self.close_after_flush {
+        while !self.has_backlog && taken < INPUT_TURN && self.has_room() && !self.close_after_flush
+        {
             match self.stream.read(buffer) {
                 Ok(0) => self.has_ended = true,
                 Ok(count) => {

@@ -6,13 +6,13 @@
 //!
 //! This module handles only sockets and the clock. All cluster behaviour is in [`LiveSession`].
 
+mod analysis;
 mod clock;
 mod connection;
 mod control;
 mod outbound;
 mod peers;
 mod ports;
-mod analysis;
 mod server;
 
 pub use clock::Speed;

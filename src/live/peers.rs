@@ -158,8 +158,10 @@ impl RealPeers {
     /// `first`.
     pub(super) fn of(session: &LiveSession<'_>, first: usize) -> RealPeers {
         let nodes = || (0..).map(NodeNo).zip(&session.plan().nodes);
-        let servers: Vec<(NodeNo, SocketAddr)> =
-            nodes().filter(|(_, planned)| planned.real).map(|(node, planned)| (node, planned.address)).collect();
+        let servers: Vec<(NodeNo, SocketAddr)> = nodes()
+            .filter(|(_, planned)| planned.real)
+            .map(|(node, planned)| (node, planned.address))
+            .collect();
         let mut ports = BTreeMap::new();
         if !servers.is_empty() {
             for (token, (node, planned)) in (first..).map(Token).zip(nodes()) {
@@ -193,7 +195,8 @@ impl RealPeers {
             return None;
         }
         let master = NodeId::from_argument(master)?;
-        let is_target = |(node, _): &&(NodeNo, SocketAddr)| session.id_of_server(*node) == Some(master);
+        let is_target =
+            |(node, _): &&(NodeNo, SocketAddr)| session.id_of_server(*node) == Some(master);
         let (_, address) = self.servers.iter().find(is_target)?;
         Some(format!("{address} is a real server, and replicating from one is not modelled"))
     }
@@ -326,8 +329,10 @@ impl RealPeers {
                 RemoteEvent::Dialled(to) => match TcpStream::connect(to) {
                     Ok(stream) => {
                         let is_bus = !self.servers.iter().any(|(_, server)| *server == to);
-                        let connection = PeerConnection::new(stream, PeerState::Dialling(link), is_bus);
-                        let token = register(connection, next_token, registry, &mut self.connections)?;
+                        let connection =
+                            PeerConnection::new(stream, PeerState::Dialling(link), is_bus);
+                        let token =
+                            register(connection, next_token, registry, &mut self.connections)?;
                         self.tokens.insert(link, token);
                     }
                     Err(_) => session.act_as_server(link, RemoteAction::Close),

@@ -60,10 +60,7 @@ pub enum ServeControl {
 pub enum ServerError {
     /// A port could not be bound.
     #[error("cannot listen on port {} of {}: {source}", .address.port(), .address.ip())]
-    Port {
-        address: SocketAddr,
-        source: io::Error,
-    },
+    Port { address: SocketAddr, source: io::Error },
     /// A node's address does not belong to this machine.
     #[error("node {0} does not have a local address")]
     Elsewhere(SocketAddr),
@@ -220,7 +217,9 @@ impl<'a> LiveCluster<'a> {
     /// # Errors
     /// Returns an error if a system call fails.
     pub fn serve(&mut self, mut should_continue: impl FnMut() -> bool) -> Result<(), ServerError> {
-        self.serve_with(|| if should_continue() { ServeControl::Continue } else { ServeControl::Stop })
+        self.serve_with(
+            || if should_continue() { ServeControl::Continue } else { ServeControl::Stop },
+        )
     }
 
     /// Serves clients until `SIM SHUTDOWN`, or until `control` returns [`ServeControl::Stop`]. `control` is also called

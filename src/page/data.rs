@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 
-use crate::page::selection::ShownNodes;
 use crate::page::event::PageEvent;
 use crate::page::initial_state::{InitialPageState, opening};
 use crate::page::reader::events;
+use crate::page::selection::ShownNodes;
 use crate::page::{Logged, PageRun};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{self, Outage};
@@ -101,7 +101,8 @@ impl<'a> Data<'a> {
             plain: !plan.roster.is_member(node),
             left_out: plan.roster.is_member(node) && !selected.has(node),
         };
-        let is_shown = |logged: &&Logged| logged.at >= timeline.zero && selected.has(logged.line.node);
+        let is_shown =
+            |logged: &&Logged| logged.at >= timeline.zero && selected.has(logged.line.node);
         Data {
             title: &plan.header.title,
             scenario: name,

@@ -26,7 +26,12 @@ pub(super) struct DeliveryTracker<'a> {
 impl<'a> DeliveryTracker<'a> {
     pub(super) fn of(story: &'a Story<'a>) -> DeliveryTracker<'a> {
         let reports = story.deliveries.missed().iter().peekable();
-        DeliveryTracker { story, view: story.initial_view().clone(), reports, emitted: BTreeSet::new() }
+        DeliveryTracker {
+            story,
+            view: story.initial_view().clone(),
+            reports,
+            emitted: BTreeSet::new(),
+        }
     }
 
     pub(super) fn view(&self) -> &View {
@@ -56,9 +61,12 @@ impl<'a> DeliveryTracker<'a> {
     /// Returns true if the receiver suspects the same node and has no report from this master yet.
     fn counts(&self, &MissedReport { by, to, about, .. }: &MissedReport) -> bool {
         let receiver = self.view.node(to);
-        let is_new =
-            |by: NodeIx| receiver.owns_slots(by) && !receiver.reporters(about).any(|reporter| reporter == by);
-        receiver.is_responsive() && receiver.suspects(about) && self.view.node(by).name().is_some_and(is_new)
+        let is_new = |by: NodeIx| {
+            receiver.owns_slots(by) && !receiver.reporters(about).any(|reporter| reporter == by)
+        };
+        receiver.is_responsive()
+            && receiver.suspects(about)
+            && self.view.node(by).name().is_some_and(is_new)
     }
 
     /// Returns the responsive nodes that do not receive this event's message in time.
@@ -79,8 +87,13 @@ impl<'a> DeliveryTracker<'a> {
 
     /// Returns whether the ping or the pong was blocked, if the suspected node is actually
     /// responsive.
-    pub(super) fn blocked_direction(&self, turn: &StoryEvent, about: NodeIx) -> Option<&'static str> {
-        let answers = self.story.node(about).is_some_and(|about| self.view.node(about).is_responsive());
+    pub(super) fn blocked_direction(
+        &self,
+        turn: &StoryEvent,
+        about: NodeIx,
+    ) -> Option<&'static str> {
+        let answers =
+            self.story.node(about).is_some_and(|about| self.view.node(about).is_responsive());
         let half = self.story.deliveries.lost_half(turn.event, turn.act.node()?, about);
         half.filter(|_| answers).map(|half| match half {
             Half::Ping => "ping",

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::page::selection::ShownNodes;
 use crate::page::event::PageEventKind;
 use crate::page::keys;
+use crate::page::selection::ShownNodes;
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_engine::world::view::NodeView;
@@ -61,7 +61,10 @@ pub(super) fn opening(story: &Story<'_>, zero: Time, selected: &ShownNodes) -> I
         otherwise.extend(other_owners(story, &agreed, &view, node));
     }
     otherwise.extend(keys::opening(story, zero, selected));
-    InitialPageState { nodes: nodes.iter().map(|&node| own(story, &view, node)).collect(), otherwise }
+    InitialPageState {
+        nodes: nodes.iter().map(|&node| own(story, &view, node)).collect(),
+        otherwise,
+    }
 }
 
 /// Builds a slot map from the slots that each node claims for itself.
@@ -98,7 +101,12 @@ pub(super) fn master(story: &Story<'_>, role: NodeRole) -> Option<u32> {
 
 /// Returns the failure flags and reports that `node` holds for `of`, and any differences from that
 /// peer's view of itself.
-fn view_differences(story: &Story<'_>, view: &View, node: NodeNo, of: NodeNo) -> Vec<PageEventKind> {
+fn view_differences(
+    story: &Story<'_>,
+    view: &View,
+    node: NodeNo,
+    of: NodeNo,
+) -> Vec<PageEventKind> {
     let (observer, other) = (view.node(node), view.node(of));
     let (node, about) = (node.0, of.0);
     let Some(name) = other.name().filter(|&name| observer.knows(name)) else {
@@ -106,17 +114,32 @@ fn view_differences(story: &Story<'_>, view: &View, node: NodeNo, of: NodeNo) ->
     };
     let mut differences = Vec::new();
     if observer.role_of(name) != other.role() {
-        differences.push(PageEventKind::Role { node, about, master: master(story, observer.role_of(name)) });
+        differences.push(PageEventKind::Role {
+            node,
+            about,
+            master: master(story, observer.role_of(name)),
+        });
     }
     if observer.config_epoch_of(name) != other.config_epoch() {
-        differences.push(PageEventKind::Epoch { node, about, epoch: observer.config_epoch_of(name).0 });
+        differences.push(PageEventKind::Epoch {
+            node,
+            about,
+            epoch: observer.config_epoch_of(name).0,
+        });
     }
     if observer.suspects(name) {
         differences.push(PageEventKind::Suspect { node, about, silent: None, broken: None });
     }
     if observer.marks_failed(name) {
         let (reporters, missed) = (Vec::new(), Vec::new());
-        differences.push(PageEventKind::Fail { node, about, by: None, reporters, needed: 0, missed });
+        differences.push(PageEventKind::Fail {
+            node,
+            about,
+            by: None,
+            reporters,
+            needed: 0,
+            missed,
+        });
     }
     let reporters = observer.reporters(name).filter_map(|by| story.node(by));
     differences.extend(reporters.map(|by| PageEventKind::Reported { node, about, by: by.0 }));

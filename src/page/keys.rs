@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::page::selection::ShownNodes;
 use crate::page::event::{PageEvent, PageEventKind};
+use crate::page::selection::ShownNodes;
 use sim_runner::story::Story;
 use sim_runner::story::contents::KeySample;
 use sim_store::time::Time;
@@ -16,17 +16,28 @@ fn kind(content: &KeySample) -> PageEventKind {
 /// Returns the keys that exist at time zero.
 pub(super) fn opening(story: &Story<'_>, zero: Time, selected: &ShownNodes) -> Vec<PageEventKind> {
     let mut last = BTreeMap::new();
-    for content in story.contents.iter().filter(|entry| entry.at <= zero && selected.has(entry.node)) {
+    for content in
+        story.contents.iter().filter(|entry| entry.at <= zero && selected.has(entry.node))
+    {
         last.insert((content.node, &content.key), content);
     }
     last.into_values().filter(|entry| entry.value.is_some()).map(kind).collect()
 }
 
 /// Adds an event for every change to a key after time zero.
-pub(super) fn add(story: &Story<'_>, zero: Time, selected: &ShownNodes, events: &mut Vec<PageEvent>) {
+pub(super) fn add(
+    story: &Story<'_>,
+    zero: Time,
+    selected: &ShownNodes,
+    events: &mut Vec<PageEvent>,
+) {
     let later = story.contents.iter().filter(|entry| entry.at > zero && selected.has(entry.node));
-    let event =
-        |entry: &KeySample| PageEvent { at: entry.at.0, found: false, sent: None, what: kind(entry) };
+    let event = |entry: &KeySample| PageEvent {
+        at: entry.at.0,
+        found: false,
+        sent: None,
+        what: kind(entry),
+    };
     events.extend(later.map(event));
     events.sort_by_key(|event| event.at);
 }

@@ -13,7 +13,9 @@ const SETTLED: u64 = 50_000;
 /// Adds one event for each cause of lost writes, summed over all workloads.
 pub(super) fn add(story: &Story<'_>, zero: Time, events: &mut Vec<PageEvent>) {
     let mut found: Vec<(Time, Cause, u64)> = Vec::new();
-    for event in story.workloads.iter().flat_map(|workload| &workload.events).filter(|event| event.lost > 0) {
+    for event in
+        story.workloads.iter().flat_map(|workload| &workload.events).filter(|event| event.lost > 0)
+    {
         let is_same =
             |&&mut (at, cause, _): &&mut (Time, Cause, u64)| (at, cause) == (event.at, event.cause);
         match found.iter_mut().find(is_same) {

@@ -4,18 +4,18 @@
 //! The page embeds each run as one JSON object, together with the scripts in `assets/page` that
 //! draw it. It makes no network requests, so it can be opened straight from disk.
 
-mod selection;
 mod data;
-mod event;
 mod delivery;
+mod event;
+mod initial_state;
 mod keys;
 mod losses;
-mod slot_moves;
-mod initial_state;
-mod recorded_run;
 mod reader;
-mod unanswered_pings;
+mod recorded_run;
 mod redundant_reports;
+mod selection;
+mod slot_moves;
+mod unanswered_pings;
 
 use std::io::{self, Write};
 
@@ -105,7 +105,8 @@ pub fn html(runs: &[PageRun<'_>], out: &mut dyn Write) -> io::Result<()> {
             "<!-- style -->" => writeln!(out, "<style>\n{STYLE}</style>")?,
             "<!-- data -->" => runs.iter().try_for_each(|run| data(run, out))?,
             "<!-- scripts -->" => {
-                let scripts = SCRIPTS.join("\n").replace(RUN_SCRIPTS_MARKER, &RUN_SCRIPTS.join("\n"));
+                let scripts =
+                    SCRIPTS.join("\n").replace(RUN_SCRIPTS_MARKER, &RUN_SCRIPTS.join("\n"));
                 let scripts = OPEN.replace(PAGE_SCRIPTS_MARKER, &scripts);
                 writeln!(out, "<script>\n\"use strict\";\n{scripts}</script>")?;
             }

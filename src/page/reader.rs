@@ -1,14 +1,14 @@
 //! Converts the events of a run into the page's event format.
 
-use crate::page::selection::ShownNodes;
-use crate::page::event::{PageEvent, PageEventKind};
 use crate::page::delivery::DeliveryTracker;
+use crate::page::event::{PageEvent, PageEventKind};
+use crate::page::initial_state::{begin, master};
 use crate::page::keys;
 use crate::page::losses;
-use crate::page::slot_moves::PageEvents;
-use crate::page::initial_state::{begin, master};
-use crate::page::unanswered_pings;
 use crate::page::redundant_reports::RedundantReports;
+use crate::page::selection::ShownNodes;
+use crate::page::slot_moves::PageEvents;
+use crate::page::unanswered_pings;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_node::effect::Notice;
@@ -16,11 +16,15 @@ use sim_node::effect::notice::{Coverage, Denial, FailEvidence, PromotionBasis, S
 use sim_node::wire::packet::MessageType;
 use sim_runner::story::playback::how_ended;
 use sim_runner::story::timeline::{RowContent, was_never_linked};
-use sim_runner::story::{Act, Story, Timeline, StoryEvent};
+use sim_runner::story::{Act, Story, StoryEvent, Timeline};
 use sim_store::id::{GroupIx, NodeIx};
 
 /// Returns all events from time zero onwards that concern the displayed nodes.
-pub(super) fn events(story: &Story<'_>, timeline: &Timeline, selected: &ShownNodes) -> Vec<PageEvent> {
+pub(super) fn events(
+    story: &Story<'_>,
+    timeline: &Timeline,
+    selected: &ShownNodes,
+) -> Vec<PageEvent> {
     let mut reader = StoryReader { story, timeline, deliveries: DeliveryTracker::of(story) };
     let (mut surplus, mut moves) = (RedundantReports::default(), PageEvents::default());
     let begin = begin(story, timeline.zero);
@@ -124,7 +128,9 @@ impl StoryReader<'_> {
                 let broken = self.deliveries.blocked_direction(turn, about);
                 PageEventKind::Suspect { node, about: index_of(about)?, silent, broken }
             }
-            Notice::PfailCleared(about) => PageEventKind::Relieved { node, about: index_of(about)? },
+            Notice::PfailCleared(about) => {
+                PageEventKind::Relieved { node, about: index_of(about)? }
+            }
             Notice::Fail { about, by } => {
                 let (by, reporters, needed) = match by {
                     FailEvidence::Majority { reporters, needed } => (None, all(reporters), needed),
@@ -191,9 +197,13 @@ impl StoryReader<'_> {
             Notice::Migrated { from, to } => {
                 PageEventKind::Migrated { node, from: index_of(from)?, to: index_of(to)? }
             }
-            Notice::SlotMigration { from, to, slots, begins } => {
-                PageEventKind::MovesAtOnce { node, from: index_of(from)?, to: index_of(to)?, slots, begins }
-            }
+            Notice::SlotMigration { from, to, slots, begins } => PageEventKind::MovesAtOnce {
+                node,
+                from: index_of(from)?,
+                to: index_of(to)?,
+                slots,
+                begins,
+            },
             Notice::Known(about) => PageEventKind::Known { node, about: index_of(about)? },
             Notice::Forgotten(about) => PageEventKind::Forgotten { node, about: index_of(about)? },
             Notice::Role { of, role } => {

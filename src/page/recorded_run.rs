@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use crate::page::{Logged, PageRun};
 use sim_engine::network::NodeNo;
-use sim_runner::runner::record::{Record, Sink, RecordEvent};
+use sim_runner::runner::record::{Record, RecordEvent, Sink};
 use sim_runner::runner::{LiveLogs, Options};
 use sim_runner::story::{Story, Timeline};
 use sim_scenario::plan::Plan;

@@ -8,7 +8,7 @@ use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::FailEvidence;
 use sim_runner::story::timeline::Shard;
-use sim_runner::story::{Act, Story, Timeline, StoryEvent};
+use sim_runner::story::{Act, Story, StoryEvent, Timeline};
 
 #[derive(Debug, Default)]
 pub(super) struct ShownNodes(BTreeSet<NodeNo>);
@@ -21,7 +21,8 @@ impl ShownNodes {
         if chosen.is_empty() && roster.members().count() <= NODES_MAX {
             return ShownNodes(roster.members().collect());
         }
-        let wanted = if chosen.is_empty() { active_nodes(story, timeline) } else { chosen.to_vec() };
+        let wanted =
+            if chosen.is_empty() { active_nodes(story, timeline) } else { chosen.to_vec() };
         let mut selected = ShownNodes::default();
         let mut seen = BTreeSet::new();
         for node in wanted.into_iter().filter(|&node| seen.insert(node)) {

@@ -1,12 +1,17 @@
 //! Adds events for unanswered pings, including those that are answered before the node timeout.
 
-use crate::page::selection::ShownNodes;
 use crate::page::event::{PageEvent, PageEventKind};
+use crate::page::selection::ShownNodes;
 use sim_runner::story::Story;
 use sim_store::time::Time;
 
 /// Adds an event for the start and the end of each wait for a ping reply.
-pub(super) fn add(story: &Story<'_>, zero: Time, selected: &ShownNodes, events: &mut Vec<PageEvent>) {
+pub(super) fn add(
+    story: &Story<'_>,
+    zero: Time,
+    selected: &ShownNodes,
+    events: &mut Vec<PageEvent>,
+) {
     let silences = story.deliveries.silences().iter();
     for silence in silences.filter(|silence| silence.to.is_none_or(|to| to > zero)) {
         let (node, about) = (silence.node.0, silence.about.0);

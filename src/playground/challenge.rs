@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::challenge::{AttemptResult, Challenge, ChallengeLink, ChallengeError, steps};
+use crate::challenge::{AttemptResult, Challenge, ChallengeError, ChallengeLink, steps};
 use crate::playground::PageErrors;
 use crate::playground::error::{self, PageError};
 use sim_runner::story::narration::duration;
@@ -49,7 +49,8 @@ pub(super) fn judge(name: &str, text: &str) -> Result<Value, PageErrors> {
     Ok(match attempt.map_err(|rejected| error::of(&rejected))? {
         AttemptResult::NotYet(why) => json!({ "done": false, "why": why }),
         AttemptResult::Done(solution) => {
-            let link = ChallengeLink { challenge: challenge.name.clone(), steps: Some(solution.steps) };
+            let link =
+                ChallengeLink { challenge: challenge.name.clone(), steps: Some(solution.steps) };
             let moment =
                 |(at, text): &(sim_store::time::Span, String)| json!([at.as_micros(), text]);
             json!({

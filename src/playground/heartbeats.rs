@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::playground::{PageErrors, error};
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{Observer, Record, Wants, RecordPayload};
+use sim_engine::world::{Observer, Record, RecordPayload, Wants};
 use sim_node::effect::LinkId;
 use sim_node::wire::packet::MessageType;
 use sim_runner::runner::record::Silence;
@@ -90,7 +90,8 @@ pub(super) fn beats(text: &str, from: u64) -> Result<Heartbeats, PageErrors> {
     let plan = load("scenario", text.as_bytes(), &[]).map_err(|bad| error::of(&bad))?;
     let from = Time(from);
     let options = Options { until: Some(from + PERIOD), without_logs: true, ..Options::default() };
-    let recorder = HeartbeatRecorder { from, in_flight: BTreeMap::new(), beats: Heartbeats::default() };
+    let recorder =
+        HeartbeatRecorder { from, in_flight: BTreeMap::new(), beats: Heartbeats::default() };
     let recorder = Rc::new(RefCell::new(recorder));
     runner::run_watched(&plan, &options, &mut Silence, Some(Box::new(Rc::clone(&recorder))));
     let mut recorder = recorder.borrow_mut();

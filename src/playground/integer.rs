@@ -37,7 +37,9 @@ impl Visitor<'_> for AnyNumber {
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<JsInteger, E> {
-        u64::try_from(number).map_err(|_| invalid_number(number)).and_then(|number| self.visit_u64(number))
+        u64::try_from(number)
+            .map_err(|_| invalid_number(number))
+            .and_then(|number| self.visit_u64(number))
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<JsInteger, E> {

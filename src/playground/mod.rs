@@ -6,12 +6,12 @@
 //!
 //! *Architecture invariant:* requests are stateless. A reply depends only on its request.
 
-mod heartbeats;
 mod challenge;
 mod edit;
 mod error;
-mod run;
+mod heartbeats;
 mod integer;
+mod run;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -19,7 +19,7 @@ use serde_json::json;
 use crate::page;
 use crate::playground::error::PageError;
 use crate::playground::integer::JsInteger;
-use crate::shipped::{GLOSSARY, BuiltIn};
+use crate::shipped::{BuiltIn, GLOSSARY};
 use sim_runner::lesson::{self, GoalResult, prepare_figure};
 use sim_runner::sweep::{Seeds, Sweep};
 use sim_scenario::load;
@@ -147,8 +147,7 @@ fn library() -> serde_json::Value {
 }
 
 fn shipped(name: &str) -> Result<BuiltIn, PageErrors> {
-    BuiltIn::named(name)
-        .ok_or_else(|| vec![PageError::plain(format!("unknown scenario `{name}`"))])
+    BuiltIn::named(name).ok_or_else(|| vec![PageError::plain(format!("unknown scenario `{name}`"))])
 }
 
 fn lesson_named(name: &str) -> Result<(&'static [u8], Lesson), PageErrors> {
@@ -211,8 +210,8 @@ fn figure(
 ) -> Result<serde_json::Value, PageErrors> {
     let (text, lesson) = lesson_named(name)?;
     let figure = usize::try_from(number).ok().and_then(|number| lesson.figures.get(number));
-    let figure =
-        figure.ok_or_else(|| vec![PageError::plain(format!("this lesson has no figure {number}"))])?;
+    let figure = figure
+        .ok_or_else(|| vec![PageError::plain(format!("this lesson has no figure {number}"))])?;
     let prepared = prepare_figure(figure, name, text)
         .map_err(|error| vec![PageError::plain(error.to_string())])?;
     let first = values.len() as u64;

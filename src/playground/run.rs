@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::page::{Data, NODES_MAX, RecordedRun};
 use crate::playground::error::{self, PageError};
 use crate::playground::{PageErrors, to_json};
-use sim_runner::runner::record::{Job, Record, Sink, RecordEvent};
+use sim_runner::runner::record::{Job, Record, RecordEvent, Sink};
 use sim_scenario::load;
 use sim_scenario::plan::Plan;
 use sim_store::rules::Version;
@@ -109,7 +109,9 @@ impl Sink for Terminals {
                     false => self.foreground = Some(place),
                 }
             }
-            RecordEvent::Step(line, _) if line.starts_with("redis-cli") || line.starts_with("abort") => {
+            RecordEvent::Step(line, _)
+                if line.starts_with("redis-cli") || line.starts_with("abort") =>
+            {
                 let place = self.begin(at, line);
                 self.beside.push(place);
             }
@@ -130,8 +132,10 @@ impl Sink for Terminals {
 pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, PageErrors> {
     let plan = load(name, text.as_bytes(), &[]).map_err(|rejected| error::of(&rejected))?;
     if plan.nodes.len() > NODES_MAX {
-        let message =
-            format!("too many nodes for the playground: {} (the limit is {NODES_MAX})", plan.nodes.len());
+        let message = format!(
+            "too many nodes for the playground: {} (the limit is {NODES_MAX})",
+            plan.nodes.len()
+        );
         let hint = "save the scenario and use `sim run`, which supports up to 10,000 nodes";
         return Err(vec![PageError::plain(message).hint(hint)]);
     }
@@ -143,11 +147,7 @@ pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, PageErrors> {
         began: story.began.0,
         ended: story.ended.0,
         ending: story.summary.ending.word(),
-        failure: story
-            .summary
-            .failure
-            .as_ref()
-            .map(|failure| PageError::at(&plan.source, failure)),
+        failure: story.summary.failure.as_ref().map(|failure| PageError::at(&plan.source, failure)),
         commands: terminals.commands,
         settings: SliderValues::of(&plan),
     }))

@@ -36,7 +36,9 @@ fn invalid_overrides_match_their_snapshot() {
         anstream::adapter::strip_str(&rejected.render()).to_string()
     };
     let all: Vec<String> =
-        ["network.latency=soon", "masters", "cluster.masters=0", "sed=1", "a b=3"].map(diagnostic).into();
+        ["network.latency=soon", "masters", "cluster.masters=0", "sed=1", "a b=3"]
+            .map(diagnostic)
+            .into();
     let mut settings = insta::Settings::clone_current();
     settings.set_snapshot_path("../../snapshots/bad");
     settings.set_prepend_module_to_snapshot(false);

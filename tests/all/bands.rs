@@ -74,12 +74,18 @@ pub(crate) fn mismatches(simulated: &Distribution, real: Real) -> Vec<String> {
         let difference = simulated_ms.abs_diff(real_ms);
         let in_band = difference * 100 <= real_ms * tolerance;
         if !in_band && difference <= EXEC_MS {
-            println!("  {name}: {simulated_ms}, real {real_ms}: out of tolerance, but within process startup time");
+            println!(
+                "  {name}: {simulated_ms}, real {real_ms}: out of tolerance, but within process startup time"
+            );
         }
         let near = in_band || difference <= EXEC_MS;
-        let by_chance = real.runs.is_some_and(|runs| is_within_sampling_error(simulated, percent, real_ms, runs));
+        let by_chance = real
+            .runs
+            .is_some_and(|runs| is_within_sampling_error(simulated, percent, real_ms, runs));
         if !near && by_chance {
-            println!("  {name}: {simulated_ms}, real {real_ms}: out of tolerance, but within sampling error");
+            println!(
+                "  {name}: {simulated_ms}, real {real_ms}: out of tolerance, but within sampling error"
+            );
         }
         if !near && !by_chance {
             mismatches.push(format!("{name}: {simulated_ms}, real {real_ms}"));
@@ -102,7 +108,12 @@ pub(crate) fn describe(name: &str, simulated: &Distribution, real: Real) -> Stri
 
 /// Returns true if sampling error can explain the real percentile: a sample of `runs` simulated
 /// values would be at least this far off with a probability above 0.1% (two-sided).
-pub(crate) fn is_within_sampling_error(simulated: &Distribution, percent: usize, real_ms: u64, runs: u32) -> bool {
+pub(crate) fn is_within_sampling_error(
+    simulated: &Distribution,
+    percent: usize,
+    real_ms: u64,
+    runs: u32,
+) -> bool {
     let rank = (runs as usize - 1) * percent / 100;
     let values = simulated.values();
     let share = |count: usize| count as f64 / values.len() as f64;

@@ -8,14 +8,16 @@ use std::rc::Rc;
 use redis_cluster_sim::admin::tools::Invocation;
 use redis_cluster_sim::id::{Ids, NodeIx};
 use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::node::effect::notice::{Coverage, FailEvidence, PromotionBasis, Notice, Suspicion};
+use redis_cluster_sim::node::effect::notice::{
+    Coverage, FailEvidence, Notice, PromotionBasis, Suspicion,
+};
 use redis_cluster_sim::node::log::Level;
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::stage::Stage;
 use redis_cluster_sim::time::{EventId, Millis, Span};
 use redis_cluster_sim::workload::{ClientGroups, Pace, Settings, Workload};
 use redis_cluster_sim::world::{
-    Formation, NodeNo, NodeSetup, Observer, Record, Setup, Site, Wants, RecordPayload,
+    Formation, NodeNo, NodeSetup, Observer, Record, RecordPayload, Setup, Site, Wants,
 };
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -71,7 +73,9 @@ impl Records {
     fn first(&self, of: NodeNo, predicate: impl Fn(Notice) -> bool) -> Option<(EventId, Notice)> {
         self.events.iter().find_map(|(&event, (_, kept))| {
             kept.iter().find_map(|kept| match *kept {
-                RecordSummary::Notice(node, notice) if node == of && predicate(notice) => Some((event, notice)),
+                RecordSummary::Notice(node, notice) if node == of && predicate(notice) => {
+                    Some((event, notice))
+                }
                 _ => None,
             })
         })
@@ -100,7 +104,9 @@ impl Records {
             all += 1;
             match *cause {
                 EventId::OUTSIDE => unprompted += 1,
-                ref cause => assert!(is_reply(cause), "a client action should be caused by a reply"),
+                ref cause => {
+                    assert!(is_reply(cause), "a client action should be caused by a reply")
+                }
             }
         }
         (all, unprompted)
@@ -137,12 +143,15 @@ fn records_hold_evidence_for_fail_and_promotion() {
 
     let fails = |notice| matches!(notice, Notice::Fail { about, .. } if about == names[0]);
     for no in (1..6).map(NodeNo) {
-        let (mut event, mut notice) = records.first(no, fails).expect("every node should mark the master as FAIL");
+        let (mut event, mut notice) =
+            records.first(no, fails).expect("every node should mark the master as FAIL");
         if let Notice::Fail { by: FailEvidence::Message(from), .. } = notice {
             // Follow the FAIL message back to the node that reached the quorum.
             let (cause, kept) = &records.events[&event];
             assert!(kept.contains(&RecordSummary::Delivered { from: node(&from), to: no }));
-            let counted = records.first(node(&from), fails).expect("the sender should have marked the master as FAIL");
+            let counted = records
+                .first(node(&from), fails)
+                .expect("the sender should have marked the master as FAIL");
             assert!(records.descends_from(*cause, counted.0));
             (event, notice) = counted;
         }
@@ -153,7 +162,9 @@ fn records_hold_evidence_for_fail_and_promotion() {
         assert_eq!((reporters.len(), needed), (2, 2));
         for reporter in reporters {
             let suspects = |notice| matches!(notice, Notice::Pfail { .. });
-            let (before, notice) = records.first(node(reporter), suspects).expect("a reporter should have flagged PFAIL");
+            let (before, notice) = records
+                .first(node(reporter), suspects)
+                .expect("a reporter should have flagged PFAIL");
             assert!(before < event);
             let Notice::Pfail { why: Suspicion::Silent { unanswered, allowed }, .. } = notice
             else {
@@ -164,8 +175,10 @@ fn records_hold_evidence_for_fail_and_promotion() {
     }
 
     let promoted = |notice| matches!(notice, Notice::Promoted { .. });
-    let (event, notice) = records.first(NodeNo(3), promoted).expect("the replica should be promoted");
-    let Notice::Promoted { over, epoch, by: PromotionBasis::Votes { from, needed } } = notice else {
+    let (event, notice) =
+        records.first(NodeNo(3), promoted).expect("the replica should be promoted");
+    let Notice::Promoted { over, epoch, by: PromotionBasis::Votes { from, needed } } = notice
+    else {
         panic!("{notice:?}");
     };
     assert_eq!((over, needed), (names[0], 2));
@@ -173,7 +186,9 @@ fn records_hold_evidence_for_fail_and_promotion() {
     assert!(voters.len() >= 2);
     for voter in voters {
         let vote = Notice::Vote { to: names[3], epoch };
-        let (given, _) = records.first(node(voter), |notice| notice == vote).expect("a voter should have a vote on record");
+        let (given, _) = records
+            .first(node(voter), |notice| notice == vote)
+            .expect("a voter should have a vote on record");
         assert!(given < event);
     }
     let down = |notice| matches!(notice, Notice::State { ok: false, .. });
@@ -195,7 +210,10 @@ fn redis_cli_actions_are_caused_by_replies() {
     advance(&mut stage, Span::secs(20));
     assert!(!stage.tools.any_running());
     let (actions, unprompted) = records.borrow().client_actions();
-    assert!(actions > 50 && unprompted == 1, "{unprompted} of {actions} actions follow no reply, expected 1");
+    assert!(
+        actions > 50 && unprompted == 1,
+        "{unprompted} of {actions} actions follow no reply, expected 1"
+    );
 }
 
 #[test]
@@ -212,6 +230,9 @@ fn client_actions_are_caused_by_replies_or_timers() {
         stage.crew.named("w").unwrap().start(&stage.world);
         advance(&mut stage, Span::secs(5));
         let (actions, unprompted) = records.borrow().client_actions();
-        assert!(actions > 450 && on_time.contains(&unprompted), "{pace:?}: {unprompted} of {actions}");
+        assert!(
+            actions > 450 && on_time.contains(&unprompted),
+            "{pace:?}: {unprompted} of {actions}"
+        );
     }
 }

@@ -27,8 +27,13 @@ fn reference_solutions_pass_and_empty_ones_fail() {
     let all = all();
     assert_eq!(all.len(), 10);
     for challenge in &all {
-        let AttemptResult::Done(solved) = attempt_with(challenge, &challenge.solution.join("\n")) else {
-            panic!("{}: {:?}", challenge.name, attempt_with(challenge, &challenge.solution.join("\n")));
+        let AttemptResult::Done(solved) = attempt_with(challenge, &challenge.solution.join("\n"))
+        else {
+            panic!(
+                "{}: {:?}",
+                challenge.name,
+                attempt_with(challenge, &challenge.solution.join("\n"))
+            );
         };
         assert_eq!(solved.steps, challenge.best(), "{}", challenge.name);
         assert!(!solved.moments.is_empty(), "{}", challenge.name);
@@ -71,5 +76,8 @@ fn disallowed_steps_are_reported_with_their_location() {
     assert!(challenge.judge("mine.toml", text.as_bytes()).is_err());
     let text = with_steps(&challenge, &["after 5s stop 7001"]);
     let error = challenge.judge("mine.toml", text.as_bytes()).unwrap_err().to_string();
-    assert!(error.contains("mine.toml:") && error.contains("not allowed in this challenge"), "{error}");
+    assert!(
+        error.contains("mine.toml:") && error.contains("not allowed in this challenge"),
+        "{error}"
+    );
 }

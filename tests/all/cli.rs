@@ -117,12 +117,12 @@ fn escape_sequences_in_input_are_escaped_in_output() {
 fn successful_run_exits_with_0_and_prints_a_transcript() {
     let output = sim(&["run", &file("fine.toml", VALID)]);
     assert_exits(&output, 0, "");
-    assert!(
-        stdout(&output)
-            .starts_with("# A formed cluster\n# Redis 6.2.3, seed 1\n\n# 00:00:0")
-    );
+    assert!(stdout(&output).starts_with("# A formed cluster\n# Redis 6.2.3, seed 1\n\n# 00:00:0"));
     assert!(stdout(&output).contains("# CONFIG REWRITE executed with success."));
-    assert!(!stdout(&output).contains("Redis is starting"), "a formed cluster should not log its startup");
+    assert!(
+        !stdout(&output).contains("Redis is starting"),
+        "a formed cluster should not log its startup"
+    );
     assert!(output.stderr.is_empty());
 }
 
@@ -189,7 +189,11 @@ fn missing_or_unread_input_exits_with_2() {
     );
     let output = sim(&["run", &path]);
     assert_exits(&output, 2, "redis-cli is waiting for input");
-    assert_exits(&output, 2, "it prompts with `How many slots do you want to move (from 1 to 16384)?`");
+    assert_exits(
+        &output,
+        2,
+        "it prompts with `How many slots do you want to move (from 1 to 16384)?`",
+    );
     let path = with_steps("unread.toml", r#"["redis-cli -p 7000", "> quit", "> ping"]"#);
     assert_exits(&sim(&["run", &path]), 2, "redis-cli exited before it read this input");
     let path = with_steps("monitor.toml", r#"["redis-cli -p 7000 monitor"]"#);
@@ -234,7 +238,9 @@ fn lesson_shows_a_quiz_and_checks_a_solution() {
     let lesson = sim(&["lesson", "1", "--runs", "10"]);
     assert_exits(&lesson, 0, "");
     let text = stdout(&lesson);
-    for part in ["Make a prediction", "The answer is: 7003, its replica", "$ redis-cli", "Your turn"] {
+    for part in
+        ["Make a prediction", "The answer is: 7003, its replica", "$ redis-cli", "Your turn"]
+    {
         assert!(text.contains(part), "{part}: {text}");
     }
     let mine = file("mine.toml", "");
@@ -274,14 +280,13 @@ fn lesson_shows_client_stats_only_if_its_script_uses_them() {
 fn unmet_lesson_goal_names_the_condition() {
     let starter = sim(&["lesson", "4", "--ground", "-"]);
     let text = stdout(&starter);
-    assert!(text.starts_with("# Start over and kill the same two nodes, but keep the cluster available.\n"));
+    assert!(text.starts_with(
+        "# Start over and kill the same two nodes, but keep the cluster available.\n"
+    ));
     assert!(text.contains("# Do not use these steps: start, restart.\n"), "{text}");
     let check = sim(&["lesson", "4", "--check", &file("ground_4.toml", text)]);
     assert_exits(&check, 1, "");
-    assert_eq!(
-        stdout(&check),
-        "Not yet: the goal is `7000 stopped`, but 7000 is running.\n"
-    );
+    assert_eq!(stdout(&check), "Not yet: the goal is `7000 stopped`, but 7000 is running.\n");
 }
 
 #[test]
@@ -291,9 +296,17 @@ fn missing_file_suggests_the_built_in_scenario() {
         Command::new(env!("CARGO_BIN_EXE_sim")).args(args).current_dir(folder).output().unwrap()
     };
     for name in ["scenarios/node_down.toml", "node_down", "node_down.toml"] {
-        assert_exits(&elsewhere(&["run", name]), 2, "hint: use `@node_down` for the built-in scenario");
+        assert_exits(
+            &elsewhere(&["run", name]),
+            2,
+            "hint: use `@node_down` for the built-in scenario",
+        );
     }
-    assert_exits(&elsewhere(&["run", "no-such.toml"]), 2, "expected a scenario file in TOML format");
+    assert_exits(
+        &elsewhere(&["run", "no-such.toml"]),
+        2,
+        "expected a scenario file in TOML format",
+    );
     let listing = elsewhere(&["new", "--from", "no-such.txt", "-"]);
     assert_exits(&listing, 2, "the output of `redis-cli cluster nodes`");
     assert_exits(&elsewhere(&["lesson", "kill"]), 2, "error: no lesson `kill`");

@@ -43,7 +43,11 @@ fn config_rewrite_survives_a_restart() {
         pair[1].text().unwrap().to_owned()
     };
     assert_eq!(get(&mut cluster, "cluster-node-timeout"), "2500");
-    assert_eq!(get(&mut cluster, "cluster-migration-barrier"), "3", "a change after CONFIG REWRITE should be lost");
+    assert_eq!(
+        get(&mut cluster, "cluster-migration-barrier"),
+        "3",
+        "a change after CONFIG REWRITE should be lost"
+    );
 }
 
 #[test]
@@ -91,8 +95,16 @@ fn migrate_moves_a_key_over_the_network_11_16() {
     assert_eq!(cluster.call(client, "GET {b}"), Reply::bulk("v"));
     cluster.run(Span::secs(1));
     let digest = |cluster: &mut Cluster, node| cluster.command(node, "DEBUG DIGEST");
-    assert_eq!(digest(&mut cluster, 0), digest(&mut cluster, 3), "the source's replica should delete the key");
-    assert_eq!(digest(&mut cluster, 1), digest(&mut cluster, 4), "the target's replica should have the key");
+    assert_eq!(
+        digest(&mut cluster, 0),
+        digest(&mut cluster, 3),
+        "the source's replica should delete the key"
+    );
+    assert_eq!(
+        digest(&mut cluster, 1),
+        digest(&mut cluster, 4),
+        "the target's replica should have the key"
+    );
 }
 
 #[test]
@@ -156,7 +168,11 @@ fn expired_key_is_deleted_on_the_replica() {
     assert_eq!(cluster.call(reader, "GET {b}"), Reply::bulk("v"));
     cluster.run(Span::secs(2));
     assert_eq!(cluster.call(reader, "GET {b}"), Reply::Nil);
-    assert_eq!(cluster.call(reader, "DBSIZE"), Reply::Int(0), "the master should propagate the deletion");
+    assert_eq!(
+        cluster.call(reader, "DBSIZE"),
+        Reply::Int(0),
+        "the master should propagate the deletion"
+    );
 }
 
 #[test]

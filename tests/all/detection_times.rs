@@ -76,7 +76,9 @@ fn assert_like_real(timeout: u64) {
     let mut compare = |name: &str, simulated: Distribution| {
         let Some(real) = real(timeout, name) else { return };
         println!("{timeout} {}", describe(name, &simulated, real));
-        failures.extend(mismatches(&simulated, real).into_iter().map(|misfit| format!("{name}: {misfit}")));
+        failures.extend(
+            mismatches(&simulated, real).into_iter().map(|misfit| format!("{name}: {misfit}")),
+        );
     };
     for (number, (name, _)) in MEASURES.iter().enumerate() {
         let share = |(_, runs, results): &(&str, usize, Results)| {

@@ -67,7 +67,11 @@ fn a_manual_failover_loses_nothing_and_blocks_writes_for_ten_seconds_15_13() {
     cluster.send(slow, &format!("SET {KEY} during"));
     cluster.run(Span::millis(20));
     assert_eq!(cluster.world.client_take(slow), None, "the write should be blocked");
-    assert_eq!(cluster.call(reader, &format!("GET {KEY}")), Reply::bulk("before"), "reads should work");
+    assert_eq!(
+        cluster.call(reader, &format!("GET {KEY}")),
+        Reply::bulk("before"),
+        "reads should work"
+    );
     cluster.world.resume(NodeNo(1)).unwrap();
     cluster.world.resume(NodeNo(2)).unwrap();
     cluster.run(Span::millis(400));
@@ -109,7 +113,10 @@ fn force_failover_does_not_need_the_master_15_31() {
     let began = cluster.logged_at(3, start, "Starting a failover election");
     assert_between("the election", began, start, 0, 102);
     assert!(cluster.serves(3));
-    assert!(cluster.logged_at(0, start, "Failover auth granted").is_none(), "the paused master should not vote");
+    assert!(
+        cluster.logged_at(0, start, "Failover auth granted").is_none(),
+        "the paused master should not vote"
+    );
 }
 
 #[test]
@@ -185,7 +192,10 @@ fn a_replica_migrates_to_a_master_that_lost_its_last_one() {
         .filter(|&node| cluster.logged_at(node, killed, "Migrating to orphaned master").is_some())
         .collect();
     let [migrant] = migrated[..] else { panic!("{migrated:?}") };
-    assert!([4, 5, 7].contains(&migrant), "{migrant} is not a replica of the master with the most replicas");
+    assert!(
+        [4, 5, 7].contains(&migrant),
+        "{migrant} is not a replica of the master with the most replicas"
+    );
     assert_eq!(cluster.info(migrant, "master_port"), "7002");
     assert_eq!(cluster.info(migrant, "master_link_status"), "up");
     let failed = (0..8).filter_map(|node| cluster.logged_at(node, killed, "as failing")).min();
@@ -218,7 +228,10 @@ fn partitioned_master_steps_down_after_the_heal_15_26() {
     cluster.world.partition(&[vec![NodeNo(0)]]);
     cluster.run(Span::secs(14));
     assert!(cluster.serves(3));
-    assert!(cluster.logged_at(0, start, "Cluster state changed: fail").is_some(), "master 0 is in the minority");
+    assert!(
+        cluster.logged_at(0, start, "Cluster state changed: fail").is_some(),
+        "master 0 is in the minority"
+    );
     let healed = cluster.world.now();
     cluster.world.heal();
     cluster.run(Span::secs(15));
@@ -226,7 +239,10 @@ fn partitioned_master_steps_down_after_the_heal_15_26() {
     assert_eq!(cluster.info(0, "role"), "slave");
     assert_eq!(cluster.info(0, "master_link_status"), "up");
     let refused = "Requested offset for second ID was";
-    assert!(cluster.logged_at(3, healed, refused).is_some(), "replication pings should have advanced the old master's offset");
+    assert!(
+        cluster.logged_at(3, healed, refused).is_some(),
+        "replication pings should have advanced the old master's offset"
+    );
 }
 
 #[test]
@@ -348,7 +364,11 @@ fn loading_replica_serves_clients_only_between_chunks_15_37() {
     let client = cluster.connect(5);
     cluster.send(client, "PING");
     cluster.run(Span::millis(5));
-    assert_eq!(cluster.world.client_take(client), None, "no reply is expected while a chunk is loading");
+    assert_eq!(
+        cluster.world.client_take(client),
+        None,
+        "no reply is expected while a chunk is loading"
+    );
     cluster.run(Span::millis(25));
     let refusal = Reply::Error("LOADING Redis is loading the dataset in memory".to_owned());
     assert_eq!(cluster.world.client_take(client), Some(ClientEvent::Reply(refusal)));
@@ -357,7 +377,10 @@ fn loading_replica_serves_clients_only_between_chunks_15_37() {
     let ticks = cluster.world.stats().ticks;
     cluster.run(Span::millis(200));
     let others = cluster.world.stats().ticks - ticks;
-    assert!((9..=11).contains(&others), "only five of the six nodes should run their cron: {others} ticks");
+    assert!(
+        (9..=11).contains(&others),
+        "only five of the six nodes should run their cron: {others} ticks"
+    );
     cluster.run(Span::secs(1));
     let done = cluster.logged_at(5, start, "MASTER <-> REPLICA sync: Finished with success");
     assert_between("the end of loading", done, loading, 400, 430);

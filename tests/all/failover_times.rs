@@ -41,7 +41,9 @@ fn assert_like_real(node_timeout: u64, real: [(u64, u64, u64, u64); 4]) {
         let simulated: Distribution = times.into_iter().collect();
         let real = Real { min, median, p90, max, runs: None };
         println!("{}", describe(name, &simulated, real));
-        failures.extend(mismatches(&simulated, real).into_iter().map(|misfit| format!("{name}: {misfit}")));
+        failures.extend(
+            mismatches(&simulated, real).into_iter().map(|misfit| format!("{name}: {misfit}")),
+        );
     }
     assert!(failures.is_empty(), "{failures:#?}");
 }

@@ -8,7 +8,7 @@ mod stored;
 
 use std::collections::BTreeSet;
 
-use redis_cluster_sim::fuzz::campaign::{Campaign, ShrinkCache, Finding};
+use redis_cluster_sim::fuzz::campaign::{Campaign, Finding, ShrinkCache};
 use redis_cluster_sim::fuzz::profile::Profile;
 use redis_cluster_sim::fuzz::tally::Tally;
 use redis_cluster_sim::fuzz::trial;
@@ -86,7 +86,9 @@ fn finding_includes_its_causal_timeline() {
     let before = annotated.lines().map_while(|line| line.strip_prefix('#'));
     let words: Vec<&str> = before.flat_map(str::split_whitespace).collect();
     let before = words.join(" ");
-    for part in ["which violates", "0.000 redis-cli -p 7001 cluster failover", "becomes a replica of"] {
+    for part in
+        ["which violates", "0.000 redis-cli -p 7001 cluster failover", "becomes a replica of"]
+    {
         assert!(before.contains(part), "{annotated}");
     }
 }

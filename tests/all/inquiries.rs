@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use redis_cluster_sim::runner::record::{Ending, Record, Sink, Summary, RecordEvent};
+use redis_cluster_sim::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
 use redis_cluster_sim::scenario::plan::Plan;
 use redis_cluster_sim::scenario::step::Step;
 use redis_cluster_sim::time::{Span, Time};
@@ -100,7 +100,11 @@ fn reply_expectations_pass_and_fail() {
     }
     assert_fails(&["expect not on 7000 ping = PONG"], unmet, "found: 7000: PONG");
     assert_fails(&["kill 7000", "expect on 7000 ping = PONG"], unmet, "7000: connection refused");
-    assert_fails(&["kill 7000", "expect not on 7000 ping = PONG"], unmet, "7000: connection refused");
+    assert_fails(
+        &["kill 7000", "expect not on 7000 ping = PONG"],
+        unmet,
+        "7000: connection refused",
+    );
     assert_fails(&["kill all", "expect not all info role = slave"], unmet, "no node is running");
     assert_fails(
         &["send 9 times via 7000 set {n} {n}", "expect 10 times via 7000 get {n} = {n}"],
@@ -183,7 +187,11 @@ fn let_binds_nodes_at_run_time() {
     assert!(text.contains("$ redis-cli -c -p 7001 get 7001\n\""), "{text}");
     assert!(!text.contains('{'), "{text}");
     let impossible = Ending::Impossible;
-    assert_fails(&["kill 7002 7003", "let any = any replica"], impossible, "only running nodes are considered");
+    assert_fails(
+        &["kill 7002 7003", "let any = any replica"],
+        impossible,
+        "only running nodes are considered",
+    );
     assert_fails(
         &["let a = replica of 7000", "let b = master of {a}", "kill {b}", "kill {b}"],
         impossible,
@@ -272,7 +280,11 @@ fn step_accepts_several_node_variables() {
     let names = ["let heir = replica of 7000", "let owner = master of {heir}"];
     let impossible = Ending::Impossible;
     assert_fails(&[names[0], names[1], "kill {owner} 7000"], impossible, "again here");
-    assert_fails(&[names[0], names[1], "cut 7000 -> {owner}"], impossible, "no network path to itself");
+    assert_fails(
+        &[names[0], names[1], "cut 7000 -> {owner}"],
+        impossible,
+        "no network path to itself",
+    );
 }
 
 #[test]

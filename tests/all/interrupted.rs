@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use redis_cluster_sim::report::json::JsonLines;
-use redis_cluster_sim::runner::record::{Ending, Record, Sink, RecordEvent};
+use redis_cluster_sim::runner::record::{Ending, Record, RecordEvent, Sink};
 use redis_cluster_sim::scenario::plan::Plan;
 use redis_cluster_sim::time::{Span, Time};
 use redis_cluster_sim::{runner, scenario};
@@ -292,7 +292,12 @@ fn background_prompt_without_input_is_an_error() {
     ];
     let question = "it prompts with `Fix these slots by covering with a random node? (type 'yes' to \
         accept):`";
-    assert_fails(&plan(&steps, &[]), Ending::Impossible, "redis-cli is waiting for input", question);
+    assert_fails(
+        &plan(&steps, &[]),
+        Ending::Impossible,
+        "redis-cli is waiting for input",
+        question,
+    );
 }
 
 #[test]

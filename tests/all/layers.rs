@@ -1,5 +1,6 @@
 //! Checks the layering of the modules within each crate. Cargo already enforces it between crates.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::common::{self, files_below};
@@ -73,7 +74,7 @@ fn a_module_uses_only_lower_layers() {
         for (file, code) in files_below(folder, "rs") {
             let top = file.strip_prefix(common::path(folder)).unwrap().iter().next().unwrap();
             let module = top.to_str().unwrap().trim_end_matches(".rs");
-            if ["lib", "lab"].contains(&module) {
+            if ["lib", "lab", "compat"].contains(&module) {
                 continue;
             }
             let own = layer_of(module).unwrap_or_else(|| panic!("`{module}` is in no layer"));
@@ -108,8 +109,7 @@ fn the_bus_does_not_reach_into_the_node() {
 fn only_compat_has_hidden_aliases() {
     for (file, code) in common::sources() {
         let has_alias = code.contains("#[doc(hidden)]\npub use ");
-        let is_compat = ["src/lib.rs", "src/compat.rs"].map(common::path).contains(&file);
-        assert_eq!(has_alias, is_compat, "{}", file.display());
+        assert_eq!(has_alias, file == common::path("src/lib.rs"), "{}", file.display());
     }
 }
 
@@ -125,21 +125,29 @@ fn the_architecture_page_names_only_paths_that_exist() {
 }
 
 /// Checks at compile time that released paths still resolve, for paths that no released test
-/// imports.
-#[allow(unused_imports)]
-mod old_paths {
-    use redis_cluster_sim::admin::filters::{Filter, PROGRAMS};
-    use redis_cluster_sim::node::bus::{Drawn, FormedCluster};
-    use redis_cluster_sim::node::effect::{Exit, LinkEnd, LinkId, LinkLoss, Notice};
-    use redis_cluster_sim::node::nodes_conf::FileText;
-    use redis_cluster_sim::node::process::{Boot, Death, Disk, Host};
-    use redis_cluster_sim::node::replication::{id::ReplicationId, message::Position};
-    use redis_cluster_sim::node::table::{Marks, Names, PeerIx};
-    use redis_cluster_sim::node::{
-        append_only, child, client, command, config, digest, dump, flags, glob, info, keyspace,
-        loading, log, names, nodes_conf, number, packet, pubsub, rdb, redirect, section, server,
-        stats, storage, stream, value,
-    };
-    use redis_cluster_sim::scenario::record::{Record, Silence, Sink};
-    use redis_cluster_sim::scenario::runner::{self, Options};
+/// Returns the name of the type that a line defines.
+fn defined_type(line: &str) -> Option<&str> {
+    let words = line.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');
+    let mut words = words.skip_while(|word| matches!(*word, "pub" | "crate" | "super" | "in" | ""));
+    let is_type = matches!(words.next()?, "struct" | "enum" | "trait" | "type");
+    words.next().filter(|name| is_type && name.starts_with(char::is_uppercase))
+}
+
+/// Duplicate type names make the code hard to search.
+#[test]
+fn most_type_names_are_unique() {
+    let mut names: BTreeMap<String, usize> = BTreeMap::new();
+    for (path, code) in common::sources() {
+        if path.iter().any(|part| part == "tests" || part == "tests.rs") {
+            continue;
+        }
+        let code = code.split("\n#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+        for name in code.lines().filter_map(defined_type) {
+            *names.entry(name.to_owned()).or_default() += 1;
+        }
+    }
+    let all: usize = names.values().sum();
+    let shared: usize = names.values().filter(|count| **count > 1).sum();
+    assert!(all > 900, "{all}");
+    assert!(shared * 100 < all * 9, "{shared} of {all}: {names:?}");
 }

@@ -1,7 +1,7 @@
 //! Tests that each bundled lesson passes with any seed, that its goal is reachable but not met by
 //! default, and that its figures can be measured.
 
-use redis_cluster_sim::lesson::{GoalResult, starting_scenario, judge, prepare_figure};
+use redis_cluster_sim::lesson::{GoalResult, judge, prepare_figure, starting_scenario};
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::runner::record::{Ending, Silence};
 use redis_cluster_sim::runner::{self, Options};
@@ -12,7 +12,9 @@ use redis_cluster_sim::sweep::Sweep;
 
 fn lesson(shipped: &BuiltIn) -> Lesson {
     let plan = load(&shipped.name(), shipped.text(), &[]);
-    plan.unwrap_or_else(|rejected| panic!("{}", rejected.render())).lesson.expect("a `[lesson]` table")
+    plan.unwrap_or_else(|rejected| panic!("{}", rejected.render()))
+        .lesson
+        .expect("a `[lesson]` table")
 }
 
 fn assert_lessons_pass(seeds: std::ops::Range<u64>) {
@@ -67,10 +69,12 @@ fn each_goal_needs_and_accepts_its_solution() {
     let goals: Vec<_> = goals.collect();
     assert!(goals.iter().map(|(shipped, _)| shipped.name()).eq(SOLUTIONS.map(|(name, _)| name)));
     for ((shipped, goal), (name, steps)) in goals.iter().zip(SOLUTIONS) {
-        let starter = starting_scenario(name, shipped.text()).expect("the lesson should have a starter scenario");
+        let starter = starting_scenario(name, shipped.text())
+            .expect("the lesson should have a starter scenario");
         let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
         let solved = starter.replace("  \"wait 1m\",\n", &format!("{steps}  \"wait 1m\",\n"));
-        let verdict = |text: &str| judge(goal, name, text.as_bytes()).expect("the scenario should load");
+        let verdict =
+            |text: &str| judge(goal, name, text.as_bytes()).expect("the scenario should load");
         assert!(matches!(verdict(&starter), GoalResult::NotYet(_)), "{name}");
         assert_eq!(verdict(&solved), GoalResult::Reached, "{name}");
     }

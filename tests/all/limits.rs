@@ -48,11 +48,7 @@ fn errors_name_the_invalid_value() {
     for (text, message, times) in [
         (steps("'redis-cli -p 65536 ping'"), "port 65536 is out of range", 1),
         (steps("'redis-cli -p -1 ping'"), "port -1 is out of range", 1),
-        (
-            one("", "masters = 6\nformed = true\nzones = ['a<', 'b']"),
-            "invalid zone name",
-            1,
-        ),
+        (one("", "masters = 6\nformed = true\nzones = ['a<', 'b']"), "invalid zone name", 1),
         (one("", "masters = 6\nformed = true\nzones = ['a<', 'b']"), "no node is in zone", 0),
         (one("", "masters = 1\nreplicas-per-master = 65535"), "replicas-per-master = 65535", 1),
         (one("start = 9999-12-31T23:59:59Z\n", "masters = 1"), "must be between 1970-01-02 and", 1),
@@ -162,7 +158,11 @@ fn no_output_replaces_an_input_or_another_kind_of_file() {
     let csv = path("limits.csv");
     for format in ["csv", "json", "svg", "table", "csv"] {
         let args = ["sweep", &mine, "--seeds", "0..1", "--format", format, "--output", &csv];
-        assert_eq!(sim(&args).status.code(), Some(0), "{format} should overwrite the previous result");
+        assert_eq!(
+            sim(&args).status.code(),
+            Some(0),
+            "{format} should overwrite the previous result"
+        );
     }
     let html = path("limits.html");
     for _ in 0..2 {

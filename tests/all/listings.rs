@@ -212,7 +212,10 @@ fn truncated_listing_is_rejected() {
         let only_replicas = lost.trim().lines().all(|line| line.contains(" slave "));
         assert_eq!(read(left).is_ok(), at_end_of_line && only_replicas, "{left}");
     }
-    assert!(matches!(first_error(&NODES[..NODES.find("6380@").unwrap()]), (ListingErrorKind::CutOff(_), _)));
+    assert!(matches!(
+        first_error(&NODES[..NODES.find("6380@").unwrap()]),
+        (ListingErrorKind::CutOff(_), _)
+    ));
     let without_first: String = NODES.lines().skip(1).map(|line| format!("{line}\n")).collect();
     let (problem, place) = first_error(&without_first);
     assert_eq!(problem, ListingErrorKind::NoMaster);
@@ -221,8 +224,9 @@ fn truncated_listing_is_rejected() {
 
 #[test]
 fn other_input_is_identified_in_the_error() {
-    let is =
-        |text: &str, command| assert_eq!(first_error(text).0, ListingErrorKind::OtherCommand(command), "{text}");
+    let is = |text: &str, command| {
+        assert_eq!(first_error(text).0, ListingErrorKind::OtherCommand(command), "{text}")
+    };
     is("cluster_state:ok\r\ncluster_slots_assigned:16384\r\n", "CLUSTER INFO");
     is("# Server\r\nredis_version:6.2.3\r\nos:Linux 5.15\r\n", "INFO");
     assert_eq!(first_error("Hello\nworld\n"), (ListingErrorKind::NoNodes, "Hello"));
@@ -278,7 +282,8 @@ fn a_scenario_takes_a_listing_from_a_file_or_as_text() {
     assert!(render(load("\"nodes.txt\"", zones).unwrap_err()).contains("is in two zones"));
     assert!(render(load("\"nix.txt\"", "").unwrap_err()).contains("there is none"));
     assert!(
-        render(load("\"nodes.txt\"", "masters = 3").unwrap_err()).contains("`masters` has no effect")
+        render(load("\"nodes.txt\"", "masters = 3").unwrap_err())
+            .contains("`masters` has no effect")
     );
     let wrong = load(&inline.replace("13653-16383", "13653-16384"), "").unwrap_err();
     assert!(anstream::adapter::strip_str(&render(wrong)).to_string().contains("a.toml:12:"));

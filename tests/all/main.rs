@@ -65,5 +65,4 @@ mod verify;
 mod versions;
 mod watch;
 mod whatif;
-mod wording;
 mod workloads;

@@ -51,7 +51,9 @@ fn errors_point_into_the_redis_conf() {
         "{typo}"
     );
     assert!(error("appendonly maybe\n").contains("invalid value `maybe` for `appendonly`"));
-    assert!(error("appendfsync sometimes\n").contains("invalid value `sometimes` for `appendfsync`"));
+    assert!(
+        error("appendfsync sometimes\n").contains("invalid value `sometimes` for `appendfsync`")
+    );
     assert!(error("save 900 1\nsave 60\n").contains("redis.conf:2:6"));
     assert!(error("save \"900\n").contains("unbalanced quotes in redis.conf"));
     assert!(error("\ninclude nowhere.conf\n").contains("redis.conf:2:1"));

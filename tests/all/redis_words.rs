@@ -382,7 +382,9 @@ fn keys_accept_common_spellings() {
             .unwrap()
     };
     assert_eq!(hint("replicas = 3"), "write `replicas-per-master = 1` for 3 in total");
-    assert!(hint("node_timeout = 3000").starts_with("`cluster-node-timeout` is a redis.conf directive"));
+    assert!(
+        hint("node_timeout = 3000").starts_with("`cluster-node-timeout` is a redis.conf directive")
+    );
     assert_eq!(hint("latency = '1ms'"), "`latency` belongs in `[network]`");
     assert!(hint("seed = 1").starts_with("`seed` belongs at the top"));
 }
@@ -414,7 +416,11 @@ fn all_errors_are_reported_at_once() {
     ];
     assert_eq!(found.len(), expected.len(), "{found:#?}");
     assert!(found.iter().zip(expected).all(|(found, it)| found.starts_with(it)), "{found:#?}");
-    assert_eq!(errors("[cluster]\nmasters = 0\n").len(), 2, "a missing script must not hide other errors");
+    assert_eq!(
+        errors("[cluster]\nmasters = 0\n").len(),
+        2,
+        "a missing script must not hide other errors"
+    );
 }
 
 #[test]
@@ -536,7 +542,10 @@ fn the_help_for_steps_opens_with_a_complete_scenario() {
     let example: Vec<&str> =
         lines.take_while(|line| line.is_empty() || line.starts_with(' ')).collect();
     passes(&load(&example.join("\n")));
-    assert!(help.contains("\n  cluster info\n  cluster nodes\n"), "each step should be on its own line");
+    assert!(
+        help.contains("\n  cluster info\n  cluster nodes\n"),
+        "each step should be on its own line"
+    );
 }
 
 /// Returns the label of the error that ends the run.

@@ -397,8 +397,9 @@ fn legacy_hosts_get_resp3_types() {
 fn replies_match_later_versions() {
     let versions = Version::ALL.iter().filter(|(name, _)| recordings_dir().join(name).is_dir());
     let mut failures = BTreeMap::new();
-    let compare =
-        |(name, version): &(_, Version)| compare(&recordings_dir().join(name), *version, &mut failures);
+    let compare = |(name, version): &(_, Version)| {
+        compare(&recordings_dir().join(name), *version, &mut failures)
+    };
     let commands: usize = versions.map(compare).sum();
     assert_none(&failures);
     assert!(commands > 700, "only {commands} commands were compared");

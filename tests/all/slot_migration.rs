@@ -222,7 +222,11 @@ fn crash_during_migration_loses_no_write() {
         let kill = format!("kill {node} for 200ms");
         assert_crash_loses_no_write(version, ["wait 0ms..1s", &kill], 0..1);
     }
-    assert_crash_loses_no_write("valkey-9.1", ["crash 7001 at failover-granted for 1s", "wait 1s"], 0..1);
+    assert_crash_loses_no_write(
+        "valkey-9.1",
+        ["crash 7001 at failover-granted for 1s", "wait 1s"],
+        0..1,
+    );
 }
 
 #[test]

@@ -14,11 +14,11 @@ use redis_cluster_sim::node::effect::Notice;
 use redis_cluster_sim::report::timeline::TimelineReport;
 use redis_cluster_sim::report::why::WhyReport;
 use redis_cluster_sim::report::width::Width;
-use redis_cluster_sim::runner::record::{Record, Silence, Sink, RecordEvent};
+use redis_cluster_sim::runner::record::{Record, RecordEvent, Silence, Sink};
 use redis_cluster_sim::runner::{self, LiveLogs, Options};
 use redis_cluster_sim::scenario::plan::Plan;
 use redis_cluster_sim::story::why::{self, Question};
-use redis_cluster_sim::story::{Act, RecordingOptions, Causes, Story, Timeline};
+use redis_cluster_sim::story::{Act, Causes, RecordingOptions, Story, Timeline};
 use redis_cluster_sim::time::{Span, Wall};
 use redis_cluster_sim::workload::Loss;
 
@@ -240,8 +240,9 @@ fn event_times_match_the_logs() {
         compared += compare(&["as failing (quorum reached)", "FAIL message received"], &|notice| {
             matches!(notice, Notice::Fail { .. })
         });
-        compared +=
-            compare(&["Failover election won"], &|notice| matches!(notice, Notice::Promoted { .. }));
+        compared += compare(&["Failover election won"], &|notice| {
+            matches!(notice, Notice::Promoted { .. })
+        });
         compared += compare(&["Cluster state changed: fail"], &|notice| {
             matches!(notice, Notice::State { ok: false, .. })
         });
@@ -258,7 +259,10 @@ fn unanswerable_questions_get_a_hint() {
         (&["timeline", file, "--from", "soon"], "`--since soon`"),
         (&["why", file, "7001 sees 7009 fail"], "unknown node `7009`"),
         (&["why", file, "7001 sees 7002 fail"], "you can ask about: `7001 sees 7000 fail`"),
-        (&["why", file, "7001 sees 7000 fail", "--at", "+1h"], "`--at +1h` is after the end of the run"),
+        (
+            &["why", file, "7001 sees 7000 fail", "--at", "+1h"],
+            "`--at +1h` is after the end of the run",
+        ),
         (&["why", file, "7001 sees 7000 fail", "--at", "+1s"], "it becomes true at +2.6"),
         (&["why", file, "lost foo"], "no write to `foo` was lost"),
         (&["why", file, "broken best-replica-wins"], "`best-replica-wins` was not violated"),

@@ -27,7 +27,8 @@ fn blocks() -> Vec<String> {
 
 /// Masks the parts of a line that differ between runs.
 fn mask(line: &str) -> String {
-    let line = COMMANDS.iter().find(|(typo, _)| *typo == line).map_or(line, |(_, corrected)| corrected);
+    let line =
+        COMMANDS.iter().find(|(typo, _)| *typo == line).map_or(line, |(_, corrected)| corrected);
     let line = line.trim_end();
     if let Some((_, role, _, rest)) = common::log_line(line) {
         let rest: Vec<&str> = rest.split(", ").filter(|part| !part.starts_with("pid=")).collect();
@@ -97,7 +98,9 @@ fn transcript_matches_the_tutorial() {
     assert_eq!(expected().len(), 307);
     let (text, _) = common::run(&common::load("scenarios/tutorial.toml", &[]));
     if let Some(difference) = first_difference(&text) {
-        panic!("{difference}\n(the scenario may need a new seed: see the ignored test in this file)\n{text}");
+        panic!(
+            "{difference}\n(the scenario may need a new seed: see the ignored test in this file)\n{text}"
+        );
     }
 }
 

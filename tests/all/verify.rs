@@ -30,8 +30,9 @@ fn stderr_of_failure(args: &[&str]) -> String {
 fn mock_server(dir: &TempDir, script: &str) -> PathBuf {
     let path = dir.path().join("redis-server");
     let version = "Redis server v=6.2.14 sha=0:0 malloc=libc bits=64 build=0";
-    let text =
-        format!("#!/bin/sh\nif [ \"$1\" = --version ]; then echo '{version}'; exit; fi\n{script}\n");
+    let text = format!(
+        "#!/bin/sh\nif [ \"$1\" = --version ]; then echo '{version}'; exit; fi\n{script}\n"
+    );
     fs::write(&path, text).unwrap();
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
     fs::write(dir.path().join("redis-cli"), "").unwrap();
@@ -231,7 +232,8 @@ fn final_state_matches_real_valkey() {
     for name in ["down", "manual"] {
         let Some(report) = compare_with_valkey(name) else { return };
         assert_eq!(report["done"]["verdict"], "same", "{report}");
-        let nodes = report["texts"].as_array().unwrap().iter().filter(|text| text["kind"] == "nodes");
+        let nodes =
+            report["texts"].as_array().unwrap().iter().filter(|text| text["kind"] == "nodes");
         let same = nodes.filter(|text| text["differences"].as_array().unwrap().is_empty());
         assert_eq!(same.count(), 6, "{report}");
     }

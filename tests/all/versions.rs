@@ -508,8 +508,18 @@ fn whatif_detects_the_version_from_its_input() {
     let log = "25:M 20 Dec 2026 17:15:21.168 * Redis version=7.4.1, bits=64, commit=00000000, modified=0, pid=25, just started";
     for (lines, options, version, note) in [
         ("", &[][..], "Redis 8.10.2", ""),
-        (info, &[], "Valkey 9.1.2", "comes from Valkey 9.1.2, so the nodes are simulated as `valkey-9.1`"),
-        (log, &[], "Redis 8.2.3", "comes from Redis 7.4.1, so the nodes are simulated as `redis-8.2`"),
+        (
+            info,
+            &[],
+            "Valkey 9.1.2",
+            "comes from Valkey 9.1.2, so the nodes are simulated as `valkey-9.1`",
+        ),
+        (
+            log,
+            &[],
+            "Redis 8.2.3",
+            "comes from Redis 7.4.1, so the nodes are simulated as `redis-8.2`",
+        ),
         (info, &["--as", "redis-7.0"], "Redis 7.0.15", ""),
     ] {
         let (answer, notes) = run_whatif(lines, options);

@@ -12,7 +12,8 @@ use redis_cluster_sim::resp::{Reply, args};
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::time::{Millis, Span, Time};
 use redis_cluster_sim::world::{
-    ClientEvent, ClientNo, Formation, NodeNo, Observer, Record, Setup, Site, Wants, RecordPayload, World,
+    ClientEvent, ClientNo, Formation, NodeNo, Observer, Record, RecordPayload, Setup, Site, Wants,
+    World,
 };
 
 #[derive(Debug, Clone)]

@@ -103,7 +103,8 @@ fn terminal_is_restored_on_exit() {
     let (end, control_c) = ("\u{1b}[F", "\u{3}");
     for keys in [&[(FIRST, "q")][..], &[(FIRST, control_c)], &[(FIRST, end), (LAST, "q")]] {
         let shown = at_a_terminal(keys);
-        let (picture, after) = shown.split_once("\u{1b}[?1049l").expect("the alternate screen was not left");
+        let (picture, after) =
+            shown.split_once("\u{1b}[?1049l").expect("the alternate screen was not left");
         assert!(picture.contains("\u{1b}[?1049h"), "the alternate screen was not entered");
         assert!(after.contains("ended with 0"), "{after}");
         let is_on = |setting: &str| after.split([' ', ';', '\n']).any(|word| word == setting);

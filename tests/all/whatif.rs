@@ -10,7 +10,7 @@ use redis_cluster_sim::sweep::{Measure, Sweep};
 use redis_cluster_sim::time::Span;
 use redis_cluster_sim::whatif::advice::command_to;
 use redis_cluster_sim::whatif::{
-    Advice, Answer, TrialRunner, Each, FaultOutcome, Reason, WhatifQuestion,
+    Advice, Answer, Each, FaultOutcome, Reason, TrialRunner, WhatifQuestion,
 };
 
 /// Six masters with one replica each on six hosts. One host has three masters, and another has both
@@ -262,7 +262,8 @@ fn outages_last_as_long_as_a_sweep_measures() {
     let fault = "kill host 10.0.0.5";
     let mut question = question(fault, 10);
     question.rate = 200;
-    let answer = question.answer_without_advice(&TrialRunner { pool: &pool(), done: &|| () }).unwrap();
+    let answer =
+        question.answer_without_advice(&TrialRunner { pool: &pool(), done: &|| () }).unwrap();
     let text = format!(
         "[cluster]\nnodes = '''\n{NODES}'''\n[script]\nsteps = [\"wait 5s..7s\", \"{fault}\", \"wait 60s\"]\n"
     );

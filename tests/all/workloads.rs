@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use redis_cluster_sim::network::NodeNo;
-use redis_cluster_sim::runner::record::{Ending, Record, Sink, RecordEvent};
+use redis_cluster_sim::runner::record::{Ending, Record, RecordEvent, Sink};
 use redis_cluster_sim::time::{Span, Time};
 use redis_cluster_sim::workload::{Figure, Outage, Summary};
 use redis_cluster_sim::{runner, scenario};
@@ -436,7 +436,10 @@ fn outage_length_is_independent_of_client_count() {
     for seed in 1..=2 {
         let found = [(50, 10), (100, 5), (500, 1)].map(|(clients, rate)| {
             let outages = outages(clients, rate, steps, seed);
-            assert!(outages.len() <= 3, "seed {seed}: expected at most one outage per master: {outages:?}");
+            assert!(
+                outages.len() <= 3,
+                "seed {seed}: expected at most one outage per master: {outages:?}"
+            );
             outages.iter().map(Outage::slot_micros).sum::<u64>() / 1_000_000
         });
         let (low, high) = (found.iter().min().unwrap(), found.iter().max().unwrap());

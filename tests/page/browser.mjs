@@ -62,7 +62,7 @@ async function boxOf(page, name) {
 async function drawLine(page, one, other) {
   if (await page.evaluate(() => navigator.maxTouchPoints)) {
     await card(page, one).click();
-    return cluster(page).getByLabel("Cut line to…").selectOption(other);
+    return cluster(page).getByLabel("Cut link to…").selectOption(other);
   }
   const [from, to] = [await boxOf(page, one), await boxOf(page, other)];
   await page.mouse.move(from.x + from.width / 2, from.y + from.height / 2);

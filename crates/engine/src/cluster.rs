@@ -133,7 +133,8 @@ impl Cluster {
         let Stage { world, tools, .. } = &mut self.stage;
         let tool = tools.start(world, Invocation { words, ..Invocation::default() });
         let limit = world.now() + TIME_LIMIT;
-        self.stage.run_until_condition(limit, |stage| stage.tools.status(tool) != Status::Running)?;
+        self.stage
+            .run_until_condition(limit, |stage| stage.tools.status(tool) != Status::Running)?;
         let Stage { world, tools, .. } = &mut self.stage;
         let status = tools.status(tool);
         let printed = tools.printed(tool, |printed| {
@@ -144,7 +145,9 @@ impl Cluster {
         match status {
             Status::Ended(_) => Ok(String::from_utf8_lossy(&printed).into_owned()),
             Status::Stuck(why) => Err(ClusterError::Tool(why.to_string())),
-            Status::Asks { question } => Err(ClusterError::Tool(format!("waiting for input at the prompt `{question}`"))),
+            Status::Asks { question } => {
+                Err(ClusterError::Tool(format!("waiting for input at the prompt `{question}`")))
+            }
             Status::Running | Status::Interrupted => Err(ClusterError::TooLate(TIME_LIMIT)),
         }
     }
@@ -202,7 +205,9 @@ impl ClusterBuilder {
         let mut stage = Stage::new(setup);
         let view = Rc::new(RefCell::new(View::default()));
         stage.world.observe(Box::new(Rc::clone(&view)));
-        match stage.run_until_quiescent(stage.now() + TIME_LIMIT)? && view.borrow().serves_all_slots() {
+        match stage.run_until_quiescent(stage.now() + TIME_LIMIT)?
+            && view.borrow().serves_all_slots()
+        {
             true => Ok(Cluster { stage, view }),
             false => Err(ClusterError::TooLate(TIME_LIMIT)),
         }

@@ -1,25 +1,27 @@
 //! The released names of methods that have been renamed. Nothing in the workspace calls them.
 
 use sim_store::id::NodeIx;
+use sim_store::renamed_methods;
 use sim_store::rng::{Seed, SmallStream};
 use sim_store::time::{Span, Time};
-use sim_store::renamed_methods;
 
 use crate::admin::tools::{BlockedOn, Tools};
 use crate::codec::Requests;
 use crate::invariants::{Invariant, InvariantChecker, Report, Violation};
-use crate::network::{ClientNo, NetworkConfig, NodeNo, Site};
 use crate::network::delivery::{SendContext, SendDecision};
 use crate::network::kernel::RetransmitSchedule;
-use crate::stage::{RejectedFault, Stage};
+use crate::network::{ClientNo, NetworkConfig, NodeNo, Site};
 use crate::stage::external::{ExternalAction, ExternalClients};
-use crate::world::{BudgetSpent, FaultError, Program, ToolNo, World};
+use crate::stage::{RejectedFault, Stage};
 use crate::world::clients::{ClientNotification, ClientOwner};
 use crate::world::disk::DurationModel;
 use crate::world::interception::{Interception, MessageFilter};
 use crate::world::remote::{RemoteEvent, RemoteLink};
-use crate::world::schedule::{FaultPattern, NetworkBaseline, RandomCuts, RandomPartitions, Schedule, ZeroIntervalError};
+use crate::world::schedule::{
+    FaultPattern, NetworkBaseline, RandomCuts, RandomPartitions, Schedule, ZeroIntervalError,
+};
 use crate::world::view::NodeView;
+use crate::world::{BudgetSpent, FaultError, Program, ToolNo, World};
 
 impl DurationModel {
     renamed_methods! { fn draw(self: Self, rng: SmallStream) -> Span = sample; }

@@ -1,14 +1,14 @@
 //! The released names of methods that have been renamed. Nothing in the workspace calls them.
 
-use sim_store::rng::Stream;
 use sim_store::renamed_methods;
+use sim_store::rng::Stream;
 
-use crate::bus::{Bus, FormedCluster};
 use crate::bus::manual_failover::ManualFailover;
+use crate::bus::{Bus, FormedCluster};
 use crate::clients::client::Client;
 use crate::config::{Directive, Mode};
-use crate::effect::{Effect, Outbox};
 use crate::effect::notice::Notice;
+use crate::effect::{Effect, Outbox};
 use crate::replication::history::History;
 use crate::table::{PeerCounts, PeerIx, Sampler, Table};
 use crate::wire::packet::Epoch;

@@ -1,22 +1,22 @@
 //! The released names of methods that have been renamed. Nothing in the workspace calls them.
 
 use sim_engine::network::NodeNo;
-use sim_engine::world::{ClientEvent, View};
 use sim_engine::world::remote::{RemoteEvent, RemoteLink};
+use sim_engine::world::{ClientEvent, View};
 use sim_scenario::plan::Plan;
 use sim_store::id::NodeIx;
+use sim_store::renamed_methods;
 use sim_store::time::{EventId, Time};
 use std::collections::BTreeMap;
-use sim_store::renamed_methods;
 
 use crate::report::width::Width;
 use crate::runner::Options;
 use crate::runner::record::Sink;
 use crate::runner::session::{LiveSession, SessionCondition, StepError};
-use crate::story::{Act, RecordingOptions, Story, StoryEvent};
 use crate::story::deliveries::{Deliveries, Half};
 use crate::story::playback::{PeerHealth, Playback};
 use crate::story::why::Question;
+use crate::story::{Act, RecordingOptions, Story, StoryEvent};
 
 impl Act {
     renamed_methods! { fn show_to(self: &Self, view: &mut View) = apply_to; }

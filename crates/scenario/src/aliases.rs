@@ -71,7 +71,11 @@ fn rename(cluster: &mut TreeTable<'_>, alias: &str, canonical: &'static str) -> 
     let value = cluster.remove(&key)?;
     if let Some((masters, replicas)) = ambiguous {
         let message = format!("`{alias} = {replicas}` is ambiguous");
-        let error = Diagnostic::new(message, key.span(), "this could be the total or the number per master");
+        let error = Diagnostic::new(
+            message,
+            key.span(),
+            "this could be the total or the number per master",
+        );
         let each = replicas / masters;
         let hint = format!("write `{PER_MASTER} = {each}` for {} in total", each * masters);
         return Some(error.hint(hint).about(Topic::Structure));

@@ -1,9 +1,9 @@
 //! The released names of methods that have been renamed. Nothing in the workspace calls them.
 
 use sim_engine::network::NodeNo;
+use sim_store::renamed_methods;
 use sim_store::time::Span;
 use std::net::SocketAddr;
-use sim_store::renamed_methods;
 
 use crate::diagnostic::Diagnostic;
 use crate::inquiry::ClientQuery;

@@ -64,8 +64,11 @@ impl Condition {
                 let failed = each.iter().map(|(node, it)| Some((*node, it.with_pfail_as_fail()?)));
                 failed.collect::<Option<_>>().map(Condition::Each)
             }
-            Condition::All(parts) if parts.iter().any(|part| part.with_pfail_as_fail().is_some()) => {
-                let past = |part: &Condition| part.with_pfail_as_fail().unwrap_or_else(|| part.clone());
+            Condition::All(parts)
+                if parts.iter().any(|part| part.with_pfail_as_fail().is_some()) =>
+            {
+                let past =
+                    |part: &Condition| part.with_pfail_as_fail().unwrap_or_else(|| part.clone());
                 Some(Condition::All(parts.iter().map(past).collect()))
             }
             // `a or b` is stored as `not (not a and not b)`.
@@ -90,8 +93,10 @@ impl Condition {
     pub fn joined(node: NodeNo, roster: &Roster) -> Condition {
         let not = |condition| Condition::Not(Box::new(condition));
         let parts = roster.members().filter(|peer| *peer != node).flat_map(|peer| {
-            let views =
-                [Condition::Sees(peer, node, PeerStatus::Ok), Condition::Sees(node, peer, PeerStatus::Ok)];
+            let views = [
+                Condition::Sees(peer, node, PeerStatus::Ok),
+                Condition::Sees(node, peer, PeerStatus::Ok),
+            ];
             let is_pending = |view| Condition::All(vec![not(Condition::Knows(peer, 1)), not(view)]);
             [Condition::Running(node, true)]
                 .into_iter()
@@ -174,7 +179,8 @@ pub(crate) const COMPARISONS: [(&str, Comparison); 5] = [
 ];
 
 /// The keywords that can start a condition. A condition can also start with a node.
-pub const CONDITION_KEYWORDS: [&str; 7] = ["not", "all", "cluster", "nodes", "epochs", "slot", "output"];
+pub const CONDITION_KEYWORDS: [&str; 7] =
+    ["not", "all", "cluster", "nodes", "epochs", "slot", "output"];
 /// The keywords that can follow a node in a condition.
 pub const PREDICATES: [&str; 5] = ["sees", "state", "knows", "running", "stopped"];
 
@@ -242,8 +248,11 @@ fn for_each(
         each.extend(predicate(node, &mut end)?.into_iter().map(|it| (node, sign(it))));
     }
     if each.is_empty() {
-        let error =
-            Diagnostic::new("this condition applies to no nodes", cursor.last_span(), "no nodes are left to check");
+        let error = Diagnostic::new(
+            "this condition applies to no nodes",
+            cursor.last_span(),
+            "no nodes are left to check",
+        );
         return Err(error.about(Topic::UnknownNode));
     }
     *cursor = end;
@@ -356,7 +365,8 @@ fn knows(node: NodeNo, cursor: &mut Cursor<'_>) -> Result<Vec<Condition>, Diagno
     let count = |text: &str| units::count(text, 1, max);
     if cursor.peek().is_some_and(|word| count(&word.text).is_err() && cursor.begins_with_node(word))
     {
-        let knows = |peer| Condition::Not(Box::new(Condition::Sees(node, peer, PeerStatus::Unknown)));
+        let knows =
+            |peer| Condition::Not(Box::new(Condition::Sees(node, peer, PeerStatus::Unknown)));
         return Ok(cursor.node_list()?.into_iter().map(knows).collect());
     }
     Ok(vec![Condition::Knows(node, cursor.value("the number of known nodes", count)?)])
@@ -392,7 +402,8 @@ fn field_or_key(
         return Ok(Condition::Field(node, field, comparison, other));
     }
     let number = units::count(&value.text, 0, *max);
-    let number = number.map_err(|error| bad_value("a number", &value.text, value.span.clone(), error))?;
+    let number =
+        number.map_err(|error| bad_value("a number", &value.text, value.span.clone(), error))?;
     Ok(Condition::Field(node, field, comparison, Operand::Number(number)))
 }
 

@@ -197,8 +197,9 @@ pub fn render(source: &Source, diagnostic: &Diagnostic) -> String {
         if piece.start == home.start {
             snippet = snippet.annotation(annotation);
         } else {
-            elsewhere
-                .push(Snippet::source(&piece.text).path(sanitised(&piece.name)).annotation(annotation));
+            elsewhere.push(
+                Snippet::source(&piece.text).path(sanitised(&piece.name)).annotation(annotation),
+            );
         }
     }
     group = group.element(snippet).elements(elsewhere);

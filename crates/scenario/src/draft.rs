@@ -119,7 +119,10 @@ fn victim(cluster: &ListedCluster) -> Option<(&ListedNode, &ListedNode)> {
     Some((victim, witness))
 }
 
-fn eligible_replicas<'n>(nodes: &'n [ListedNode], master: &ListedNode) -> impl Iterator<Item = &'n ListedNode> {
+fn eligible_replicas<'n>(
+    nodes: &'n [ListedNode],
+    master: &ListedNode,
+) -> impl Iterator<Item = &'n ListedNode> {
     let id = master.id;
     nodes
         .iter()
@@ -147,6 +150,7 @@ fn failover(cluster: &ListedCluster, victim: &ListedNode, witness: &ListedNode) 
 
 fn inspection_steps(nodes: &[ListedNode]) -> Vec<String> {
     let entry_node = nodes.iter().find(|node| node.is_up).map(|node| node.address);
-    let command = entry_node.map(|at| format!("redis-cli -h {} -p {} cluster nodes", at.ip(), at.port()));
+    let command =
+        entry_node.map(|at| format!("redis-cli -h {} -p {} cluster nodes", at.ip(), at.port()));
     std::iter::once("wait 5s".to_owned()).chain(command).collect()
 }

@@ -133,7 +133,12 @@ impl<'a> Imports<'a> {
     ) -> Result<Located<String>, Diagnostic> {
         const HINT: &str = "paths must be absolute or relative to the scenario's directory";
         if name.trim().is_empty() {
-            return Err(Diagnostic::new("missing file name", place.clone(), "expected a file name").hint(HINT));
+            return Err(Diagnostic::new(
+                "missing file name",
+                place.clone(),
+                "expected a file name",
+            )
+            .hint(HINT));
         }
         let bytes = self.read(name).map_err(|why| {
             Diagnostic::new(format!("cannot read {name}"), place.clone(), why).hint(HINT)

@@ -41,8 +41,17 @@ impl ClientQuery {
     /// Creates a query that is sent once and accepts any reply except an error.
     #[must_use]
     pub fn new(target: QueryTarget, command: Vec<String>) -> ClientQuery {
-        let (command, test) = (command.into_iter().map(ArgTemplate::plain).collect(), ReplyCheck::Answered);
-        ClientQuery { negated: false, times: 1, counts: false, asked: target, command, field: None, test }
+        let (command, test) =
+            (command.into_iter().map(ArgTemplate::plain).collect(), ReplyCheck::Answered);
+        ClientQuery {
+            negated: false,
+            times: 1,
+            counts: false,
+            asked: target,
+            command,
+            field: None,
+            test,
+        }
     }
 
     /// Returns the command's arguments for repetition `n`, counted from 0.
@@ -125,14 +134,17 @@ pub fn parse(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
 ///
 /// # Errors
 /// Fails if the query or the timeout is invalid.
-pub fn parse_with_limit(cursor: &mut Cursor<'_>) -> Result<(ClientQuery, Option<Span>), Diagnostic> {
+pub fn parse_with_limit(
+    cursor: &mut Cursor<'_>,
+) -> Result<(ClientQuery, Option<Span>), Diagnostic> {
     let negated = cursor.take_if("not").is_some();
     let inquiry = parse_target(cursor)?;
     let words = cursor.rest_words();
     let (words, limit) = match words {
         [before @ .., within, span] if within.text == "within" && !within.quoted => {
             let limit = units::positive(&span.text);
-            let limit = limit.map_err(|error| bad_value("a duration", &span.text, span.span.clone(), error))?;
+            let limit = limit
+                .map_err(|error| bad_value("a duration", &span.text, span.span.clone(), error))?;
             (before, Some(limit))
         }
         _ => (words, None),
@@ -188,7 +200,8 @@ fn refuse_listening(words: &[Word]) -> Result<(), Diagnostic> {
     let listens = |word: &&Word| subscribes(word) || word.text.eq_ignore_ascii_case("monitor");
     let Some(word) = words.first().filter(listens) else { return Ok(()) };
     let message = format!("`{}` needs a connection that stays open", word.text);
-    let error = Diagnostic::new(message, word.span.clone(), "this step disconnects after the first reply");
+    let error =
+        Diagnostic::new(message, word.span.clone(), "this step disconnects after the first reply");
     Err(error.hint("use a `listen` step, such as `listen on 7000 subscribe news`"))
 }
 
@@ -243,7 +256,9 @@ fn with_test<'a>(
                 let message = "there is only one reply to compare";
                 let error =
                     Diagnostic::new(message, last.span.clone(), "expected at least two nodes");
-                return Err(error.hint("list several nodes, as in `on 7000 7005 debug digest same`"));
+                return Err(
+                    error.hint("list several nodes, as in `on 7000 7005 debug digest same`")
+                );
             }
             let same = last.text == "same";
             Ok((command, if same { ReplyCheck::Same } else { ReplyCheck::Different }))
@@ -264,16 +279,25 @@ fn with_test<'a>(
 }
 
 /// Parses the comparison and the count in `contains TEXT >= 2 times`.
-fn occurrence_check(part: ArgTemplate, comparison: &Word, number: &Word) -> Result<ReplyCheck, Diagnostic> {
+fn occurrence_check(
+    part: ArgTemplate,
+    comparison: &Word,
+    number: &Word,
+) -> Result<ReplyCheck, Diagnostic> {
     let Some((_, how)) = COMPARISONS.iter().find(|(sign, _)| *sign == comparison.text) else {
         return Err(unknown(comparison, "a comparison", &COMPARISONS));
     };
-    let number = units::count(&number.text, 0, u64::MAX)
-        .map_err(|error| bad_value("a number of occurrences", &number.text, number.span.clone(), error))?;
+    let number = units::count(&number.text, 0, u64::MAX).map_err(|error| {
+        bad_value("a number of occurrences", &number.text, number.span.clone(), error)
+    })?;
     Ok(ReplyCheck::ContainsTimes(part, *how, number))
 }
 
-fn test(operator: &Word, value: &Word, inquiry: &ClientQuery) -> Result<Option<ReplyCheck>, Diagnostic> {
+fn test(
+    operator: &Word,
+    value: &Word,
+    inquiry: &ClientQuery,
+) -> Result<Option<ReplyCheck>, Diagnostic> {
     let text = || inquiry.counted(value);
     let plain = |text: &str| ArgTemplate::plain(text.to_owned());
     let is_role = inquiry.field.as_deref() == Some("role");
@@ -298,23 +322,32 @@ fn test(operator: &Word, value: &Word, inquiry: &ClientQuery) -> Result<Option<R
 }
 
 fn missing_assertion(cursor: &Cursor<'_>) -> Diagnostic {
-    cursor
-        .missing("an assertion on the reply")
-        .hint("add one of `= VALUE`, `< NUMBER` (or `<=`, `>`, `>=`), `contains TEXT`, `contains \
-            TEXT >= NUMBER times`, `matches PATTERN`, `same` or `different`")
+    cursor.missing("an assertion on the reply").hint(
+        "add one of `= VALUE`, `< NUMBER` (or `<=`, `>`, `>=`), `contains TEXT`, `contains \
+            TEXT >= NUMBER times`, `matches PATTERN`, `same` or `different`",
+    )
 }
 
 /// Validates the command in `words` and stores it in the query.
-fn finish(cursor: &Cursor<'_>, inquiry: ClientQuery, words: &[Word]) -> Result<ClientQuery, Diagnostic> {
+fn finish(
+    cursor: &Cursor<'_>,
+    inquiry: ClientQuery,
+    words: &[Word],
+) -> Result<ClientQuery, Diagnostic> {
     if inquiry.field.is_some() {
         return match words.first() {
             None => {
-                let command = ["info", "everything"].map(|word| ArgTemplate::plain(word.to_owned()));
+                let command =
+                    ["info", "everything"].map(|word| ArgTemplate::plain(word.to_owned()));
                 Ok(ClientQuery { command: command.into(), ..inquiry })
             }
             Some(word) => {
                 let message = format!("unexpected `{}`", word.text);
-                Err(Diagnostic::new(message, word.span.clone(), "expected an assertion on the field"))
+                Err(Diagnostic::new(
+                    message,
+                    word.span.clone(),
+                    "expected an assertion on the field",
+                ))
             }
         };
     }

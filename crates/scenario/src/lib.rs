@@ -62,7 +62,9 @@ use crate::tree::TreeTable;
 /// # Errors
 /// Returns all errors in the scenario, except those hidden by an earlier error.
 pub fn load(name: &str, bytes: &[u8], overrides: &[String]) -> Result<Plan, Box<Rejected>> {
-    load_with(name, bytes, overrides, &|_| Err("external files are not available in this context".to_owned()))
+    load_with(name, bytes, overrides, &|_| {
+        Err("external files are not available in this context".to_owned())
+    })
 }
 
 /// Like [`load`], but uses `files` to read the files that the scenario refers to.
@@ -97,7 +99,8 @@ pub fn load_from(
 /// # Errors
 /// Returns the errors in the tables. They have no location, because there is no text.
 pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
-    let no_files: Files<'_> = &|_| Err("external files are not available in this context".to_owned());
+    let no_files: Files<'_> =
+        &|_| Err("external files are not available in this context".to_owned());
     file.script = Located::new(ScriptTable { steps: Vec::new(), ..file.script.value });
     finish(file, Source::new("", String::new()), Vec::new(), &no_files)
 }
@@ -187,7 +190,8 @@ fn read(
     bytes: &[u8],
     overrides: &[String],
 ) -> Result<(ScenarioFile, Source, Vec<Diagnostic>), Box<Rejected>> {
-    let form = FileKind { schema: &schema::SCHEMA, description: "the scenario", if_empty: Some(empty) };
+    let form =
+        FileKind { schema: &schema::SCHEMA, description: "the scenario", if_empty: Some(empty) };
     normalised_tables(name, bytes, overrides, &form, aliases::normalise)
 }
 
@@ -229,7 +233,9 @@ fn normalised_tables<T: DeserializeOwned>(
     let mut errors = Vec::new();
     let mut pairs: Vec<tree::KeyOverride> = Vec::new();
     for pair in overrides {
-        pairs.extend(tree::parse_override(&mut source, pair).map_err(|error| errors.push(error)).ok());
+        pairs.extend(
+            tree::parse_override(&mut source, pair).map_err(|error| errors.push(error)).ok(),
+        );
     }
     let text = source.file().toml.clone();
     let (mut table, syntax_errors) = tree::parse(&text);

@@ -13,7 +13,7 @@ use crate::diagnostic::Diagnostic;
 use crate::file::Directive;
 use crate::imports::Imports;
 use crate::located::Located;
-use crate::redis_conf::others::{NODE_SPECIFIC, CREDENTIALS};
+use crate::redis_conf::others::{CREDENTIALS, NODE_SPECIFIC};
 use crate::source::{ByteSpan, Source};
 use sim_engine::codec::split_args;
 use sim_node::config::{self, Config, ConfigError};
@@ -154,14 +154,13 @@ impl ConfReader<'_, '_> {
             ConfigError::Unknown(_) => match others::typo_of(&name.value) {
                 Some(near) => {
                     let message = format!("unknown directive `{}`", name.value);
-                    let diagnostic = Diagnostic::new(message, name.span.clone(), "not a redis.conf directive");
+                    let diagnostic =
+                        Diagnostic::new(message, name.span.clone(), "not a redis.conf directive");
                     self.errors.push(diagnostic.hint(format!("did you mean `{near}`?")));
                 }
                 None => self.ignore(&directive.name.value, &directive.name.span),
             },
-            ConfigError::NotModelled(_) => {
-                self.ignore(&directive.name.value, &directive.name.span)
-            }
+            ConfigError::NotModelled(_) => self.ignore(&directive.name.value, &directive.name.span),
             _ if CREDENTIALS.contains(&name.value.as_str()) => {
                 self.ignore(&directive.name.value, &directive.name.span)
             }

@@ -86,8 +86,7 @@ impl<'a> Shape<'a> {
         let found = article(value.get_ref().type_str());
         let message = format!("invalid type for `{key}`");
         let label = format!("expected {expected}, found {found}");
-        let error =
-            Diagnostic::new(message, value.span(), label).maybe_hint(meaning(key, schema));
+        let error = Diagnostic::new(message, value.span(), label).maybe_hint(meaning(key, schema));
         let quoted = value.get_ref().as_str().filter(|text| {
             let is_number = text.parse::<i64>().is_ok() && kinds.contains(&"integer");
             is_number || matches!(*text, "true" | "false") && kinds.contains(&"boolean")
@@ -143,8 +142,10 @@ impl<'a> Shape<'a> {
                 // An array item is named after the array's key, which could produce "`steps` is
                 // missing `steps`".
                 let is_item = name == format!("`{key}`");
-                let message =
-                    format!("{} is missing the key `{key}`", if is_item { "this table" } else { name });
+                let message = format!(
+                    "{} is missing the key `{key}`",
+                    if is_item { "this table" } else { name }
+                );
                 let error = Diagnostic::new(message, span.clone(), format!("expected `{key}`"));
                 self.errors.push(error.maybe_hint(meaning));
             }

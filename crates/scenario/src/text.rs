@@ -47,8 +47,12 @@ fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> (String, Option<Diagnostic>
 }
 
 fn utf_32() -> Diagnostic {
-    Diagnostic::new("UTF-32 is not supported", 0..0, "the file starts with a UTF-32 byte-order mark")
-        .hint("save the file as UTF-8")
+    Diagnostic::new(
+        "UTF-32 is not supported",
+        0..0,
+        "the file starts with a UTF-32 byte-order mark",
+    )
+    .hint("save the file as UTF-8")
 }
 
 /// Decodes UTF-8. Invalid bytes are decoded as Windows-1252, so that the error shows what the
@@ -122,10 +126,7 @@ mod tests {
         let (text, error) = decode(b"# Gr\xf6\xdfe \x80\nseed = 7\n");
         assert_eq!(text, "# Größe €\nseed = 7\n");
         let error = error.unwrap();
-        assert_eq!(
-            (error.span, error.label.as_str()),
-            (4..6, "invalid byte 0xf6")
-        );
+        assert_eq!((error.span, error.label.as_str()), (4..6, "invalid byte 0xf6"));
         assert!(error.hint.unwrap().contains("Windows-1252 this byte is `ö`"));
         let mut damaged = utf_16(u16::to_le_bytes, "\u{feff}a = 1\n");
         damaged.extend([0x00, 0xd8, 0x0a, 0x00, 0x41]);

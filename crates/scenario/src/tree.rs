@@ -29,8 +29,9 @@ pub(super) fn parse(text: &str) -> (TreeTable<'_>, Vec<Diagnostic>) {
             Some((title, expected)) => (title, format!("expected {expected}")),
             None => (error.message(), String::new()),
         };
-        diagnostics
-            .push(Diagnostic::new(format!("invalid TOML: {title}"), span, label).about(Topic::Syntax));
+        diagnostics.push(
+            Diagnostic::new(format!("invalid TOML: {title}"), span, label).about(Topic::Syntax),
+        );
     }
     (table.into_inner(), diagnostics)
 }
@@ -75,8 +76,12 @@ pub(super) fn parse_override(source: &mut Source, pair: &str) -> Result<KeyOverr
     let Some((key, value)) = pair.split_once('=') else {
         let start = source.add(name, pair);
         let span = start..start + pair.len();
-        return Err(Diagnostic::new("`--set` needs a key and a value", span, "expected `KEY=VALUE`")
-            .hint("use the form `--set network.latency=5ms`"));
+        return Err(Diagnostic::new(
+            "`--set` needs a key and a value",
+            span,
+            "expected `KEY=VALUE`",
+        )
+        .hint("use the form `--set network.latency=5ms`"));
     };
     let quoted = toml::Value::String(value.to_owned()).to_string();
     for value in [value, quoted.as_str()] {
@@ -87,14 +92,21 @@ pub(super) fn parse_override(source: &mut Source, pair: &str) -> Result<KeyOverr
         }
     }
     let start = source.add(name, pair);
-    Err(Diagnostic::new("invalid key in `--set`", start..start + key.len(), "expected a key such as `network.latency`"))
+    Err(Diagnostic::new(
+        "invalid key in `--set`",
+        start..start + key.len(),
+        "expected a key such as `network.latency`",
+    ))
 }
 
 /// Applies an override to the table.
 ///
 /// # Errors
 /// Fails if the key's path passes through a value that is not a table.
-pub(super) fn apply_override<'t>(table: &mut TreeTable<'t>, pair: &'t KeyOverride) -> Result<(), Diagnostic> {
+pub(super) fn apply_override<'t>(
+    table: &mut TreeTable<'t>,
+    pair: &'t KeyOverride,
+) -> Result<(), Diagnostic> {
     let (over, _) = DeTable::parse_recoverable(&pair.text);
     merge(table, shift_spans(over.into_inner(), pair.start))
 }
@@ -165,7 +177,11 @@ fn merge_into_list<'t>(
         };
         let DeValue::Table(more) = value.into_inner() else {
             let message = format!("`{list_name}.{}` is a table", name.get_ref());
-            return Err(Diagnostic::new(message, name.span(), "expected one of its keys after this"));
+            return Err(Diagnostic::new(
+                message,
+                name.span(),
+                "expected one of its keys after this",
+            ));
         };
         if let Some(DeValue::Table(inside)) = list.get_mut(at).map(Spanned::get_mut) {
             merge(inside, more)?;

@@ -85,7 +85,9 @@ pub fn duration(text: &str) -> Result<Span, InvalidValue> {
 /// Fails if the duration is invalid or zero.
 pub fn positive(text: &str) -> Result<Span, InvalidValue> {
     match duration(text)? {
-        Span::ZERO => Err(InvalidValue { problem: "must be greater than zero".to_owned(), hint: None }),
+        Span::ZERO => {
+            Err(InvalidValue { problem: "must be greater than zero".to_owned(), hint: None })
+        }
         span => Ok(span),
     }
 }
@@ -430,8 +432,9 @@ mod tests {
 
     #[test]
     fn durations_are_formatted_for_display() {
-        let formatted = [0, 250, 3_500, 5_000_000, 3_157_400, 120_000_000, 7_200_000_000, 90_000_000]
-            .map(|us| human(Span(us)));
+        let formatted =
+            [0, 250, 3_500, 5_000_000, 3_157_400, 120_000_000, 7_200_000_000, 90_000_000]
+                .map(|us| human(Span(us)));
         assert_eq!(formatted, ["0s", "250us", "3ms", "5s", "3.157s", "2m", "2h", "90s"]);
     }
 

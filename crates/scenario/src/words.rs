@@ -96,11 +96,7 @@ impl<'a> Cursor<'a> {
     #[must_use]
     pub fn missing(&self, expected: &str) -> Diagnostic {
         let span = self.line.whole();
-        Diagnostic::new(
-            "incomplete step",
-            span.end..span.end,
-            format!("expected {expected}"),
-        )
+        Diagnostic::new("incomplete step", span.end..span.end, format!("expected {expected}"))
     }
 
     /// Consumes the keyword `text`.
@@ -227,14 +223,18 @@ pub fn node(word: &Word, roster: &Roster) -> Result<NodeNo, Diagnostic> {
             true if word.text.contains("..") => {
                 Some("ranges only work in commands; list the nodes individually".into())
             }
-            true => Some("define the name in an earlier step, such as `let victim = any master`".into()),
+            true => {
+                Some("define the name in an earlier step, such as `let victim = any master`".into())
+            }
             false if word.text.trim_matches(',').contains(',') => {
                 Some("only a single node is allowed here".into())
             }
             false => Some(suggest::node_hint(&word.text, &names)),
         };
         let (message, label) = match why {
-            NodeLookupError::Unknown => (format!("unknown node `{}`", word.text), "not defined in this scenario"),
+            NodeLookupError::Unknown => {
+                (format!("unknown node `{}`", word.text), "not defined in this scenario")
+            }
             NodeLookupError::Ambiguous => {
                 (format!("more than one node has port {}", word.text), "expected `ADDRESS:PORT`")
             }

@@ -164,7 +164,9 @@ mod tests {
     fn lowering_reuses_the_buffer_of_an_aggregate() {
         let items = vec![Reply::bulk("field"), Reply::Int(1)];
         let before = items.as_ptr().addr();
-        let resp::Reply::Array(items) = Reply::Map(items).into_resp2() else { panic!("expected an array") };
+        let resp::Reply::Array(items) = Reply::Map(items).into_resp2() else {
+            panic!("expected an array")
+        };
         assert_eq!(items.as_ptr().addr(), before);
     }
 

@@ -145,7 +145,8 @@ impl SmoothNoise {
             (word >> 32).wrapping_mul(width + 1) >> 32
         };
         let (from, to) = (value(interval), value(interval.wrapping_add(1)));
-        let sum = from.wrapping_mul(length.wrapping_sub(elapsed)).wrapping_add(to.wrapping_mul(elapsed));
+        let sum =
+            from.wrapping_mul(length.wrapping_sub(elapsed)).wrapping_add(to.wrapping_mul(elapsed));
         Span(low.0 + sum.wrapping_shr(bits))
     }
 

@@ -2,9 +2,9 @@
 
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Rejected;
+use sim_store::renamed_methods;
 use sim_store::rules::Version;
 use sim_store::time::Span;
-use sim_store::renamed_methods;
 
 use crate::diagnosis::Diagnosis;
 use crate::fuzz::Signature;
@@ -13,8 +13,8 @@ use crate::fuzz::cause::{RuleChange, ViolationCause};
 use crate::fuzz::kind::{FaultKind, FaultSource};
 use crate::fuzz::known::Weakness;
 use crate::fuzz::tally::Tally;
-use crate::whatif::{SortedSample, Trial, TrialRunner, WhatifQuestion};
 use crate::whatif::answer::Answer;
+use crate::whatif::{SortedSample, Trial, TrialRunner, WhatifQuestion};
 
 impl Answer {
     renamed_methods! {
@@ -45,18 +45,13 @@ impl Finding {
     renamed_methods! { fn breaks(self: &Self, signature: &Signature) -> bool = covers; }
 }
 
-
-
 impl RuleChange {
     renamed_methods! { fn remedies(version: Version) -> Vec<RuleChange> = fixes; }
 }
 
-
-
 impl ShrinkCache {
     renamed_methods! { fn begin_anew(self: &mut Self) = reset_findings; }
 }
-
 
 impl Trial {
     renamed_methods! {
@@ -87,9 +82,6 @@ impl WhatifQuestion<'_> {
 
 #[cfg(all(feature = "servers", unix))]
 mod real {
-    use sim_store::resp::Reply;
-    use std::io;
-    use std::path::Path;
     use crate::real::RealError;
     use crate::real::client::RespClient;
     use crate::real::group::ProcessGroup;
@@ -97,6 +89,9 @@ mod real {
     use crate::real::server::Server;
     use crate::real::terminal::TerminalProgram;
     use sim_store::renamed_methods;
+    use sim_store::resp::Reply;
+    use std::io;
+    use std::path::Path;
 
     impl ProcessGroup {
         renamed_methods! { fn folder(self: &Self) -> &Path = directory; }

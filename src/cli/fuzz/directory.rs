@@ -18,8 +18,8 @@ use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
-use sim_tools::fuzz::campaign::{Campaign, ShrinkCache, Finding, Hit};
-use sim_tools::fuzz::cause::{ViolationCause, ViolationOrigin, RuleChange};
+use sim_tools::fuzz::campaign::{Campaign, Finding, Hit, ShrinkCache};
+use sim_tools::fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
 use sim_tools::fuzz::profile::Profile;
 use sim_tools::fuzz::shrink::Shrunk;
 use sim_tools::fuzz::tally::Tally;
@@ -206,7 +206,9 @@ impl From<CampaignFile> for CampaignState {
         let likely = written.likely.into_iter().map(|it| ((it.breaks, it.seed), it.ends));
         let likely: BTreeMap<Hit, Option<RuleChange>> = likely.collect();
         let explained = match written.explained {
-            Some(entries) => entries.into_iter().map(|it| ((it.breaks, it.seed), it.ends)).collect(),
+            Some(entries) => {
+                entries.into_iter().map(|it| ((it.breaks, it.seed), it.ends)).collect()
+            }
             // Older builds did not store this field. Treat everything that they triaged as
             // unexplained.
             None => shrunk.keys().chain(likely.keys()).map(|hit| (hit.clone(), false)).collect(),
@@ -240,7 +242,8 @@ impl CampaignDir {
             CliError::usage(message, "use a new `--out` directory for this campaign")
         };
         if before.profile != campaign.profile {
-            let message = format!("{} contains a campaign with a different profile", path.display());
+            let message =
+                format!("{} contains a campaign with a different profile", path.display());
             let own = path.join(PROFILE);
             let hint = format!(
                 "resume it with `--profile {}`, or use a new `--out` directory",
@@ -269,7 +272,10 @@ impl CampaignDir {
         let named = |error| CliError::Create(path.display().to_string(), error);
         fs::create_dir_all(path).map_err(named)?;
         if fs::read_dir(path).map_err(named)?.next().is_some() {
-            let message = format!("cannot start a campaign in {}: the directory is not empty", path.display());
+            let message = format!(
+                "cannot start a campaign in {}: the directory is not empty",
+                path.display()
+            );
             return Err(CliError::usage(message, "use a new or empty directory"));
         }
         let dir = CampaignDir(path.to_owned());
@@ -307,7 +313,8 @@ impl CampaignDir {
         let named = |error| CliError::Create(path.display().to_string(), error);
         let text = fs::read_to_string(&path).map_err(named)?;
         let is_comment = |text: &&str| text.starts_with('#');
-        let header_len: usize = text.split_inclusive('\n').take_while(is_comment).map(str::len).sum();
+        let header_len: usize =
+            text.split_inclusive('\n').take_while(is_comment).map(str::len).sum();
         self.write(&name, &[&text[..header_len], line, &text[header_len..]].concat())
     }
 
@@ -381,7 +388,8 @@ fn read(path: &Path) -> CliResult<(Campaign, CampaignState)> {
     let profile = Profile::read(&profile_path.display().to_string(), &bytes);
     let base = match fs::read(path.join(BASE_SCENARIO)) {
         Ok(bytes) => {
-            let file = sim_scenario::parse(BASE_SCENARIO, &bytes, &[]).map_err(CliError::Rejected)?;
+            let file =
+                sim_scenario::parse(BASE_SCENARIO, &bytes, &[]).map_err(CliError::Rejected)?;
             Some(BaseScenario::of(file).map_err(|error| invalid(error.to_string()))?)
         }
         Err(_) => None,
@@ -410,7 +418,10 @@ pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)
         }
         let is_known = |one: &TriedSeeds| joint.tried.iter().any(|other| one.overlaps(*other));
         if state.tried.iter().any(is_known) {
-            return fail("has seeds that overlap with another directory", "pass each shard only once");
+            return fail(
+                "has seeds that overlap with another directory",
+                "pass each shard only once",
+            );
         }
         joint.tried.extend(state.tried);
         joint.tally.merge(&state.tally);
@@ -418,8 +429,9 @@ pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)
         joint.cut.likely.extend(state.cut.likely);
         joint.cut.reset_findings();
     }
-    let mut all =
-        all.ok_or_else(|| CliError::usage("no campaigns to merge", "pass one or more campaign directories"))?;
+    let mut all = all.ok_or_else(|| {
+        CliError::usage("no campaigns to merge", "pass one or more campaign directories")
+    })?;
     all.1.tried.sort_by_key(|tried| (tried.first, tried.part.number));
     Ok(all)
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use crate::cli::args::{FuzzAction, FuzzArgs, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::fuzz::directory::{CampaignState, CampaignDir};
+use crate::cli::fuzz::directory::{CampaignDir, CampaignState};
 use crate::cli::fuzz::part::SeedShard;
 use crate::cli::fuzz::search::{CampaignRun, Limits};
 use crate::cli::fuzz::seeds::{GAPS_MAX, Gap};
@@ -98,7 +98,9 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         out.flush()?;
         match run.signals.release() {
             None => real::try_all(&servers, &findings, folder, out)?,
-            Some(signal) if interruption.is_none() => return Err(CliError::ChildExited(signal.exit_code())),
+            Some(signal) if interruption.is_none() => {
+                return Err(CliError::ChildExited(signal.exit_code()));
+            }
             Some(_) => {}
         }
     }
@@ -135,7 +137,9 @@ fn uses_first_default(dir: &Path) -> bool {
 /// Builds the campaign's profile and base scenario from the command-line arguments.
 fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     let mut profile = match Profile::named(&args.profile) {
-        Some(_) if args.profile == "default" && args.out.as_deref().is_some_and(uses_first_default) => {
+        Some(_)
+            if args.profile == "default" && args.out.as_deref().is_some_and(uses_first_default) =>
+        {
             Profile::first_default()
         }
         Some(profile) => profile,
@@ -143,8 +147,12 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
             let path = Path::new(&args.profile);
             let bytes = input::read(path).map_err(|_| {
                 let names = Profile::NAMED.map(|(name, what)| format!("`{name}` ({what})"));
-                let message = format!("`{}` is neither a built-in profile nor a readable file", args.profile);
-                CliError::Usage(message, format!("use {}, or the path of a profile file", names.join(", ")))
+                let message =
+                    format!("`{}` is neither a built-in profile nor a readable file", args.profile);
+                CliError::Usage(
+                    message,
+                    format!("use {}, or the path of a profile file", names.join(", ")),
+                )
             })?;
             Profile::read(&args.profile, &bytes).map_err(CliError::Rejected)?
         }
@@ -155,7 +163,8 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     let base = args.scenario.as_ref().map(|path| {
         let file = load::parse(path)?;
         BaseScenario::of(file).map_err(|error| {
-            let message = format!("cannot use {} as the base scenario for fuzzing", load::name(path));
+            let message =
+                format!("cannot use {} as the base scenario for fuzzing", load::name(path));
             CliError::Usage(message, error.to_string())
         })
     });
@@ -175,7 +184,8 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
     // generated test case.
     let plan = trial::load(&campaign.plan(Seed(0))).map_err(CliError::Rejected)?;
     let version = plan.nodes.first().map_or_else(Version::default, |node| node.config.version);
-    let is_overridden = |change: &RuleChange| version.changes().any(|(rule, _)| rule == change.rule);
+    let is_overridden =
+        |change: &RuleChange| version.changes().any(|(rule, _)| rule == change.rule);
     let fixes = RuleChange::fixes(version).into_iter().filter(|change| !is_overridden(change));
     campaign.profile.rules.extend(fixes);
     // No protocol fix can help a master that restarts without its data while no replica can be

@@ -87,7 +87,9 @@ fn replay(finding: &Finding, server: &ServerProgram) -> CliResult<String> {
     };
     Ok(match verification.sightings(finding.signature.invariant) {
         Ok(RealReproduction::Seen(0, runs)) => format!("not reproduced on {server} in {runs} runs"),
-        Ok(RealReproduction::Seen(seen, runs)) => format!("reproduced on {server} in {seen} of {runs} runs"),
+        Ok(RealReproduction::Seen(seen, runs)) => {
+            format!("reproduced on {server} in {seen} of {runs} runs")
+        }
         Ok(RealReproduction::EndedAlike(alike, runs)) => {
             format!("same final state as the simulator on {server} in {alike} of {runs} runs")
         }

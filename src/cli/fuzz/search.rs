@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::INCOMPLETE;
-use crate::cli::fuzz::directory::{CampaignState, CampaignDir};
+use crate::cli::fuzz::directory::{CampaignDir, CampaignState};
 use crate::cli::progress::{Progress, Stopwatch};
 use crate::cli::signal::{Signal, Signals};
 use sim_scenario::units::plural;
 use sim_tools::fuzz::Signature;
-use sim_tools::fuzz::campaign::{Campaign, ShrinkProgress, Finding};
+use sim_tools::fuzz::campaign::{Campaign, Finding, ShrinkProgress};
 
 /// The maximum number of test cases to run between checks of the clock and signals.
 const BATCH_MAX: usize = 256;
@@ -97,7 +97,10 @@ impl CampaignRun {
             }
             if let Some(signal) = self.signals.caught() {
                 let by = SearchEnd::Signal(signal);
-                break (plans, Some(Interruption { by, left: self.describe_remaining(limits, watch) }));
+                break (
+                    plans,
+                    Some(Interruption { by, left: self.describe_remaining(limits, watch) }),
+                );
             }
             let (size, began) = (batch.len(), Stopwatch::start());
             let tally = self.jobs.install(|| self.campaign.run(batch));
@@ -186,7 +189,9 @@ impl CampaignRun {
             };
             self.state.begin_shrinking();
             let CampaignState { tally, cut, .. } = &mut self.state;
-            let findings = self.jobs.install(|| self.campaign.findings_with_progress(tally, cut, should_continue));
+            let findings = self
+                .jobs
+                .install(|| self.campaign.findings_with_progress(tally, cut, should_continue));
             let is_done =
                 is_complete.load(Ordering::Relaxed) || self.signals.caught().is_some() || is_late();
             // Write new findings immediately. The final pass rewrites them with the complete
@@ -203,7 +208,8 @@ impl CampaignRun {
         let by = self.signals.caught().map_or(SearchEnd::Time, SearchEnd::Signal);
         let kinds = &self.state.tally.broken;
         let is_open = |kind: &&Signature| !findings.iter().any(|it| it.covers(kind));
-        let (open, all) = (kinds.keys().filter(is_open).count(), plural(kinds.len(), "distinct violation"));
+        let (open, all) =
+            (kinds.keys().filter(is_open).count(), plural(kinds.len(), "distinct violation"));
         let left = match open {
             0 => "some failing test cases have not been analysed".to_owned(),
             _ => format!("no finding yet for {open} of {all}"),

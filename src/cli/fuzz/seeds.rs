@@ -64,7 +64,9 @@ impl std::fmt::Display for Gap {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let SeedShard { number, of } = self.part;
         match self.count {
-            Some(count) => write!(f, "{} starting at {}", plural(count as usize, "seed"), self.from)?,
+            Some(count) => {
+                write!(f, "{} starting at {}", plural(count as usize, "seed"), self.from)?
+            }
             None => write!(f, "all seeds")?,
         }
         if of > 1 { write!(f, " in shard {number}/{of}") } else { Ok(()) }
@@ -140,7 +142,10 @@ mod tests {
     fn other_campaigns_fill_gaps() {
         let interrupted = tried(0, (0, 1), 4, Some(9));
         assert_eq!(describe_gaps(&[interrupted, tried(4, (0, 1), 6, Some(9))]), [""; 0]);
-        assert_eq!(describe_gaps(&[interrupted, tried(4, (0, 1), 2, None)]), ["4 seeds starting at 6"]);
+        assert_eq!(
+            describe_gaps(&[interrupted, tried(4, (0, 1), 2, None)]),
+            ["4 seeds starting at 6"]
+        );
     }
 
     #[test]

@@ -55,7 +55,8 @@ impl ScenarioOrigin {
         let mut overrides: Vec<String> = args.set.clone();
         overrides.extend(args.version.iter().map(|version| version_key(version)));
         overrides.extend(args.seed.map(|seed| format!("seed={seed}")));
-        let mut file = sim_scenario::parse(&name, &bytes, &overrides).map_err(hide_default_source)?;
+        let mut file =
+            sim_scenario::parse(&name, &bytes, &overrides).map_err(hide_default_source)?;
         let mut options = Vec::new();
         for address in &args.real {
             let key = format!("node.{}", file.node.len());

@@ -105,7 +105,10 @@ pub(super) fn filter<'f>(found: &'f Discovered, filters: &[String]) -> CliResult
         filters.iter().find(|filter| !all.clone().any(|path| matches(path, filter)))
     {
         let message = format!("`--filter {filter}` matches no scenario");
-        return Err(CliError::usage(message, "a filter must be a substring of the scenario's path"));
+        return Err(CliError::usage(
+            message,
+            "a filter must be a substring of the scenario's path",
+        ));
     }
     let is_selected = |path: &&Path| filters.iter().any(|filter| matches(path, filter));
     Ok(all.filter(|path| filters.is_empty() || is_selected(path)).collect())

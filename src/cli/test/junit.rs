@@ -18,7 +18,8 @@ pub(super) fn write(
     elapsed: Duration,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    let count = |predicate: fn(&CaseResult) -> bool| results.iter().filter(|it| predicate(it)).count();
+    let count =
+        |predicate: fn(&CaseResult) -> bool| results.iter().filter(|it| predicate(it)).count();
     let errors = count(|it| it.status() == ExitStatus::Invalid);
     let failures = count(|it| it.status() != ExitStatus::Success) - errors;
     let skipped = count(|it| matches!(it.outcome, CaseOutcome::Ignored(_)));

@@ -61,7 +61,10 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
 
     let statuses: Vec<ExitStatus> = results.iter().map(CaseResult::status).collect();
     let by_severity = [ExitStatus::Invalid, ExitStatus::Failure, ExitStatus::Timeout];
-    Ok(by_severity.into_iter().find(|status| statuses.contains(status)).unwrap_or(ExitStatus::Success))
+    Ok(by_severity
+        .into_iter()
+        .find(|status| statuses.contains(status))
+        .unwrap_or(ExitStatus::Success))
 }
 
 /// Runs the cases in parallel. Reports each result in the order of the cases, so that the output does not depend on `--jobs`.

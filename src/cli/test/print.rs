@@ -80,7 +80,8 @@ impl<'o> TestPrinter<'o> {
         filtered_out: usize,
         elapsed: Duration,
     ) {
-        let count = |predicate: fn(&CaseResult) -> bool| results.iter().filter(|it| predicate(it)).count();
+        let count =
+            |predicate: fn(&CaseResult) -> bool| results.iter().filter(|it| predicate(it)).count();
         let failed = count(|it| it.status() != ExitStatus::Success);
         let ignored = count(|it| matches!(it.outcome, CaseOutcome::Ignored(_)));
         let written = count(|it| matches!(it.outcome, CaseOutcome::Created | CaseOutcome::Updated));

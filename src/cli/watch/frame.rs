@@ -3,16 +3,16 @@
 
 use anstyle::Style;
 
-use crate::cli::watch::lanes::{Lanes, LaneState};
+use crate::cli::watch::lanes::{LaneState, Lanes};
 use crate::cli::watch::line::{
-    ELECTION, FAILURE, FAINT, OUTAGE, PLAIN, StyledLine, STRONG, SUSPICION, truncate,
+    ELECTION, FAILURE, FAINT, OUTAGE, PLAIN, STRONG, SUSPICION, StyledLine, truncate,
 };
-use crate::cli::watch::pace::{PlaybackPosition, PlaybackPace};
+use crate::cli::watch::pace::{PlaybackPace, PlaybackPosition};
 use sim_engine::network::NodeNo;
 use sim_node::effect::notice::NodeRole;
 use sim_runner::report::width::Width;
-use sim_runner::story::playback::{PeerHealth, ElectionProgress, Playback, ShardService};
 use sim_runner::story::narration::{duration, the_slots};
+use sim_runner::story::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
 use sim_runner::story::timeline::{Shard, Timeline};
 use sim_runner::story::{Moment, Story, moments};
 use sim_scenario::visible::Visible;
@@ -290,9 +290,11 @@ impl<'s> WatchedRun<'s> {
         let worst = services.iter().copied().max().unwrap_or(ShardService::NoSlots);
         let line = counts(&format!("{} other shards", counted.len()), &services, &SERVICES);
         lines.push(with_lane(line, lanes.of_shards(counted, worst, at)));
-        let nodes = counted.iter().flat_map(|shard| [&shard.master].into_iter().chain(&shard.replicas));
+        let nodes =
+            counted.iter().flat_map(|shard| [&shard.master].into_iter().chain(&shard.replicas));
         let nodes: Vec<NodeNo> = nodes.copied().collect();
-        let states: Vec<LaneState> = nodes.iter().map(|&node| LaneState::of(playback, node)).collect();
+        let states: Vec<LaneState> =
+            nodes.iter().map(|&node| LaneState::of(playback, node)).collect();
         let worst = states.iter().copied().max().unwrap_or(LaneState::Healthy);
         let line = counts(&format!("  {} other nodes", nodes.len()), &states, &NODE_STATES);
         lines.push(with_lane(line, lanes.of_nodes(&nodes, worst, at)));
@@ -416,8 +418,12 @@ impl<'s> WatchedRun<'s> {
                 }
                 None => line.push("can write", PLAIN),
             }
-            let lost: u64 =
-                workload.events.iter().filter(|event| event.at <= now).map(|event| event.lost).sum();
+            let lost: u64 = workload
+                .events
+                .iter()
+                .filter(|event| event.at <= now)
+                .map(|event| event.lost)
+                .sum();
             if lost > 0 {
                 let number = sim_runner::story::narration::count(lost);
                 line.push(", ", PLAIN);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anstyle::Style;
 
 use crate::cli::watch::line::{ELECTION, FAILURE, FAINT, OUTAGE, PLAIN, SUSPICION};
-use crate::cli::watch::pace::{PlaybackPosition, PlaybackPace};
+use crate::cli::watch::pace::{PlaybackPace, PlaybackPosition};
 use sim_engine::network::NodeNo;
 use sim_runner::story::Story;
 use sim_runner::story::playback::{PeerHealth, Playback, ShardService};
@@ -29,7 +29,11 @@ impl LaneState {
         if playback.candidacy(node).is_some() {
             return LaneState::Candidate;
         }
-        playback.unhealthy_peers(node).into_values().max().map_or(LaneState::Healthy, LaneState::Suspects)
+        playback
+            .unhealthy_peers(node)
+            .into_values()
+            .max()
+            .map_or(LaneState::Healthy, LaneState::Suspects)
     }
 
     fn symbol(self) -> (char, Style) {

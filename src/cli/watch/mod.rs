@@ -1,9 +1,9 @@
 //! `sim watch`: plays a run in the terminal.
 
+mod frame;
 mod lanes;
 mod line;
 mod pace;
-mod frame;
 mod player;
 mod screen;
 
@@ -21,9 +21,9 @@ use crate::cli::progress::Stopwatch;
 use crate::cli::signal::Signals;
 use crate::cli::terminal::width;
 use crate::cli::timeline::{timeline_time, with_deliveries};
+use crate::cli::watch::frame::{COLUMNS_MIN, FrameSize, LINES_MIN, Viewport, WatchedRun};
 use crate::cli::watch::lanes::Lanes;
 use crate::cli::watch::line::{FAINT, StyledLine, truncate};
-use crate::cli::watch::frame::{COLUMNS_MIN, LINES_MIN, FrameSize, Viewport, WatchedRun};
 use crate::cli::watch::player::Player;
 use crate::cli::watch::screen::Screen;
 use sim_runner::story::playback::Playback;
@@ -104,8 +104,7 @@ fn print(run: &WatchedRun<'_>, times: &[String], out: &mut dyn io::Write) -> Cli
         if number > 0 {
             writeln!(out)?;
         }
-        for line in run.frame(shown, &mut playback, &lanes, FrameSize { columns, lines: None })
-        {
+        for line in run.frame(shown, &mut playback, &lanes, FrameSize { columns, lines: None }) {
             writeln!(out, "{}", line.text().trim_end())?;
         }
     }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-use crate::cli::watch::pace::PlaybackPosition;
 use crate::cli::watch::frame::{Viewport, WatchedRun};
+use crate::cli::watch::pace::PlaybackPosition;
 
 /// The available playback speeds, in percent.
 const SPEEDS: [u64; 8] = [10, 25, 50, 100, 200, 400, 1_000, 3_000];
@@ -24,7 +24,12 @@ pub(super) struct Player {
 impl Player {
     /// Creates a player that starts playing from the beginning.
     pub(super) fn new() -> Player {
-        Player { viewport: Viewport::default(), is_playing: true, speed: NORMAL_SPEED, remainder: 0 }
+        Player {
+            viewport: Viewport::default(),
+            is_playing: true,
+            speed: NORMAL_SPEED,
+            remainder: 0,
+        }
     }
 
     /// Advances playback by `time` of wall-clock time.

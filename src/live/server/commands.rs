@@ -4,9 +4,9 @@ use std::thread;
 
 use mio::Token;
 
-use crate::live::control::{self, ControlCommand};
 use crate::live::analysis;
-use crate::live::server::{LiveCluster, ServerError, PendingWatch};
+use crate::live::control::{self, ControlCommand};
+use crate::live::server::{LiveCluster, PendingWatch, ServerError};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_runner::runner::session::{DEFAULT_WAIT, StepError, StepResult};
@@ -31,7 +31,9 @@ impl LiveCluster<'_> {
             };
             let reply = match &watch.condition {
                 _ if holds => took(now.since(watch.since)),
-                Some((_, text)) if is_over => Reply::Error(format!("TIMEOUT timed out waiting for {text}")),
+                Some((_, text)) if is_over => {
+                    Reply::Error(format!("TIMEOUT timed out waiting for {text}"))
+                }
                 _ => {
                     self.watches.push(watch);
                     continue;
@@ -117,7 +119,8 @@ impl LiveCluster<'_> {
             ControlCommand::Fingerprint => text(format!("{:016x}", self.session.fingerprint())),
             ControlCommand::Nodes => text(self.nodes()),
             ControlCommand::Scenario(with_clients) => {
-                let too_much = "the clients sent too many commands to record; use SIM SCENARIO BARE";
+                let too_much =
+                    "the clients sent too many commands to record; use SIM SCENARIO BARE";
                 text(self.session.scenario(with_clients).ok_or(too_much)?)
             }
             ControlCommand::Why(question) => {
@@ -240,6 +243,7 @@ fn split_timeout(condition: &str) -> Result<(String, Option<Span>), String> {
         return Ok((condition.to_owned(), None));
     };
     let span = units::duration(within.trim());
-    let span = span.map_err(|_| format!("invalid duration `{within}`: expected a value such as `10s`"))?;
+    let span =
+        span.map_err(|_| format!("invalid duration `{within}`: expected a value such as `10s`"))?;
     Ok((condition.to_owned(), Some(span)))
 }

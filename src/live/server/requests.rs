@@ -190,6 +190,8 @@ impl LiveCluster<'_> {
     }
 
     fn has_left(&self, token: Token) -> bool {
-        self.connections.get(&token).is_none_or(|(_, client)| client.has_ended || client.has_hung_up)
+        self.connections
+            .get(&token)
+            .is_none_or(|(_, client)| client.has_ended || client.has_hung_up)
     }
 }

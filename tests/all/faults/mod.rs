@@ -105,7 +105,11 @@ fn power_loss_does_not_close_connections() {
     timeline("power-off 7000");
     let (ending, _, _) =
         run(&CLUSTER, &["kill 7000", "wait 500ms", "expect 7001 sees 7000 connected"]);
-    assert_eq!(ending, Ending::Unexpected, "the kernel should close the sockets of a killed process");
+    assert_eq!(
+        ending,
+        Ending::Unexpected,
+        "the kernel should close the sockets of a killed process"
+    );
 }
 
 #[test]
@@ -153,7 +157,8 @@ fn a_clock_that_jumps_or_drifts_shows_in_the_log() {
 
 #[test]
 fn redundant_faults_are_errors() {
-    let impossible = |steps: &[&str], failure: &str| assert_fails(steps, Ending::Impossible, failure);
+    let impossible =
+        |steps: &[&str], failure: &str| assert_fails(steps, Ending::Impossible, failure);
     impossible(
         &["cut 7000 -> 7001", "wait 1s", "cut 7000 -> 7001"],
         "this step has no effect: all these paths are already cut at `cut 7000 -> 7001`",
@@ -194,7 +199,11 @@ fn fault_that_affects_no_traffic_fails_the_run() {
         Ending::Unexpected,
         &format!("{idle}`partition zone a | rest`"),
     );
-    assert_fails(&["drop 5% 7000 -> 7001"], Ending::Unexpected, &format!("{idle}`drop 5% 7000 -> 7001`"));
+    assert_fails(
+        &["drop 5% 7000 -> 7001"],
+        Ending::Unexpected,
+        &format!("{idle}`drop 5% 7000 -> 7001`"),
+    );
     assert_passes(&CLUSTER, &["drop 7000 -> 7001 5%", "wait 3s"]);
 }
 

@@ -1,7 +1,7 @@
 //! Tests that a finding is attributed to the version rule that fixes it.
 
 use redis_cluster_sim::fuzz::campaign::{Campaign, ShrinkCache};
-use redis_cluster_sim::fuzz::cause::{ViolationCause, ViolationOrigin, RuleChange};
+use redis_cluster_sim::fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
 use redis_cluster_sim::fuzz::known::Weakness;
 use redis_cluster_sim::fuzz::profile::Profile;
 use redis_cluster_sim::fuzz::trial;
@@ -140,7 +140,10 @@ fn protocol_limit_is_known_despite_an_unrelated_removed_rule() {
     let overrides = ["cluster.version=redis-7.2", "cluster.rules=[\"-forget-travels\"]"];
     let overrides = overrides.map(str::to_owned);
     let found = origin("tests/data/causes", "key_goes_to_a_replaced_master", &overrides);
-    assert!(matches!(found.cause, ViolationCause::Known(limit) if limit.ends.is_none()), "{found:?}");
+    assert!(
+        matches!(found.cause, ViolationCause::Known(limit) if limit.ends.is_none()),
+        "{found:?}"
+    );
 }
 
 #[test]
@@ -152,10 +155,14 @@ fn enabling_all_fixes_removes_most_known_findings() {
         let campaign = Campaign { profile, ground: None };
         let tally = campaign.run((0..60).map(Seed).collect::<Vec<_>>()).unwrap();
         let findings = campaign.findings(&tally, &mut ShrinkCache::new(), || true);
-        let known = findings.iter().filter(|it| matches!(it.cause, ViolationCause::Known(_))).count();
+        let known =
+            findings.iter().filter(|it| matches!(it.cause, ViolationCause::Known(_))).count();
         (known, tally.broken.values().map(|hits| hits.count).sum::<u64>())
     };
     let ((known, violations), (known_left, violations_left)) =
         (find(Vec::new()), find(RuleChange::fixes(Default::default())));
-    assert!(known_left * 3 < known && violations_left * 3 < violations, "{known}, {violations}; {known_left}, {violations_left}");
+    assert!(
+        known_left * 3 < known && violations_left * 3 < violations,
+        "{known}, {violations}; {known_left}, {violations_left}"
+    );
 }

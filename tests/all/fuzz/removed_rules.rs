@@ -2,7 +2,7 @@
 //! violate the same invariant.
 
 use redis_cluster_sim::fuzz::campaign::{Campaign, ShrinkCache};
-use redis_cluster_sim::fuzz::cause::{ViolationCause, RuleChange};
+use redis_cluster_sim::fuzz::cause::{RuleChange, ViolationCause};
 use redis_cluster_sim::fuzz::known::Weakness;
 use redis_cluster_sim::fuzz::profile::Profile;
 use redis_cluster_sim::fuzz::tally::Tally;
@@ -51,7 +51,8 @@ fn removal_is_detected(fix: RuleChange) -> bool {
 fn removing_any_released_fix_is_detected() {
     let remedies = Weakness::all().iter().filter_map(|weakness| weakness.ends);
     let remedies = remedies.filter(|it| it.has && !it.versions().is_empty());
-    let unnoticed = remedies.filter(|it| !TOO_RARE.contains(&it.rule.name()) && !removal_is_detected(*it));
+    let unnoticed =
+        remedies.filter(|it| !TOO_RARE.contains(&it.rule.name()) && !removal_is_detected(*it));
     let unnoticed: Vec<&str> = unnoticed.map(|it| it.rule.name()).collect();
     assert!(unnoticed.is_empty(), "{unnoticed:?}");
 }

@@ -316,7 +316,10 @@ fn nodes_that_redis_cli_could_not_reach_have_to_start_again() {
     let (trouble, way, report) = only_finding(&check_without(&["10.0.0.1:6380"]));
     assert!(matches!(trouble, Problem::Down(nodes) if nodes.len() == 1), "{report}");
     assert_eq!(way, RemedyKind::Start);
-    assert!(report.contains("10.0.0.1:6380 is down, which leaves 10.0.0.3:6379 without a replica"), "{report}");
+    assert!(
+        report.contains("10.0.0.1:6380 is down, which leaves 10.0.0.3:6379 without a replica"),
+        "{report}"
+    );
     // The master appears only in its replica's entry, so it is unclear which unreachable address is
     // the missing replica.
     let text = check_without(&["10.0.0.3:6379", "10.0.0.3:6380"]);
@@ -425,5 +428,8 @@ fn a_remedy_that_cannot_be_tested_is_not_reported_as_useless() {
     let findings = diagnosis.findings();
     let report = in_one_line(&printed(&diagnosis, &findings));
     assert!(findings[0].remedy.is_none() && findings[0].error.is_some(), "{report}");
-    assert!(report.contains("No fix could be tested") && report.contains("out of range"), "{report}");
+    assert!(
+        report.contains("No fix could be tested") && report.contains("out of range"),
+        "{report}"
+    );
 }

@@ -39,7 +39,12 @@ fn every_format_yields_the_same_cluster() {
             let asked = format!(
                 "=== node 1 ===\n$ redis-cli -a x --json cluster shards\n{text}\n(1.02s)\n$ exit\n"
             );
-            assert_eq!(common_fields(&asked), common_fields(&nodes.1), "{} in a terminal", name.display());
+            assert_eq!(
+                common_fields(&asked),
+                common_fields(&nodes.1),
+                "{} in a terminal",
+                name.display()
+            );
         }
     }
 }
@@ -58,7 +63,11 @@ fn client_libraries_print_addresses_of_ipv6() {
         assert_eq!(common_fields(&text), common_fields(&nodes), "{name}");
     }
     for name in ["go-println-shards", "go-fields-shards", "ioredis-slots", "node-redis-slots"] {
-        assert_eq!(common_fields(&read(name).replace("10.0.0.", "fd00::")), common_fields(&nodes), "{name}");
+        assert_eq!(
+            common_fields(&read(name).replace("10.0.0.", "fd00::")),
+            common_fields(&nodes),
+            "{name}"
+        );
     }
 }
 
@@ -125,7 +134,8 @@ fn hosts_can_be_names() {
     let local =
         NAMED.replace("db-1:6379@16379", "localhost:7000@17000").replace("db-2", "localhost");
     assert_eq!(self::cluster(&local).nodes[0].display_name(), "127.0.0.1:7000");
-    let text = redis_cluster_sim::scenario::draft::from_listing("nodes.txt", NAMED.as_bytes()).unwrap();
+    let text =
+        redis_cluster_sim::scenario::draft::from_listing("nodes.txt", NAMED.as_bytes()).unwrap();
     let text = text
         .replace("\"wait 5s\"", "\"wait 5s\", \"kill db-2:6379\", \"expect db-2:6379 stopped\"");
     let plan = redis_cluster_sim::scenario::load("draft.toml", text.as_bytes(), &[]);
@@ -242,7 +252,11 @@ fn noaddr_master_is_reported() {
     assert!(place.starts_with("1f3e5d7c"));
     let other = "$ redis-cli -h db-2 cluster nodes\n".to_owned()
         + &NAMED.replace("myself,", "").replace("79 master - 0 1", "79 myself,master - 0 1");
-    assert_eq!(cluster(&(lost + &other)).nodes[1].display_name(), "db-2:6379", "from the second listing");
+    assert_eq!(
+        cluster(&(lost + &other)).nodes[1].display_name(),
+        "db-2:6379",
+        "from the second listing"
+    );
 }
 
 #[test]

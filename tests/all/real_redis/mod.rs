@@ -8,11 +8,11 @@
 mod client;
 mod fixing;
 mod joining;
-mod read_only;
-mod resharding;
 mod outages;
 mod planned_stops;
 mod power_losses;
+mod read_only;
+mod resharding;
 mod serving;
 
 use crate::support::masking;

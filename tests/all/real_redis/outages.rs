@@ -57,7 +57,10 @@ fn outage_after_a_kill_matches_the_prediction() {
         servers.kill(master);
         let killed = Instant::now();
         while writable(&servers, Some(master)).is_none() {
-            assert!(killed.elapsed() < Duration::from_secs(30), "no replica was promoted within 30 s");
+            assert!(
+                killed.elapsed() < Duration::from_secs(30),
+                "no replica was promoted within 30 s"
+            );
             thread::sleep(PAUSE);
         }
         real.push(Span::micros(killed.elapsed().as_micros() as u64));
@@ -81,7 +84,8 @@ fn outage_after_a_kill_matches_the_prediction() {
         files: &|_| Err("there are none".to_owned()),
     };
     let pool = rayon::ThreadPoolBuilder::new().build().unwrap();
-    let answer = question.answer_without_advice(&TrialRunner { pool: &pool, done: &|| () }).unwrap();
+    let answer =
+        question.answer_without_advice(&TrialRunner { pool: &pool, done: &|| () }).unwrap();
     let predicted = answer.trial.outage(&answer.hit);
     let ms = |span: Option<Span>| span.unwrap().as_millis() as i64;
     let [least, median, most] = [0, 50, 100].map(|at| ms(real.percentile(at)));

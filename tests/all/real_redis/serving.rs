@@ -67,7 +67,11 @@ fn real_master_joins_votes_and_is_detected_as_failed() {
     // Migrate a slot and its key to the real server.
     let virtual_address = format!("127.0.0.1:{first}");
     let mut owner = Client::connect(first);
-    assert_eq!(owner.call(&["SET", "{06S}key", "apples"]), Reply::ok(), "the first node should own slot 0");
+    assert_eq!(
+        owner.call(&["SET", "{06S}key", "apples"]),
+        Reply::ok(),
+        "the first node should own slot 0"
+    );
     let id = servers.id(0);
     let mine = owner.call(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
     servers.call_ok(0, &format!("CLUSTER SETSLOT 0 IMPORTING {mine}"));

@@ -99,7 +99,11 @@ impl Case {
         steps.extend_from_slice(&self.variants[run % self.variants.len()]);
         let workload = steps.iter().find_map(|step| step.strip_prefix("start workload "));
         let workload = workload.map_or_else(String::new, |name| {
-            let rate = WORKLOADS.iter().find(|(known, _)| *known == name).expect("the workload should be in WORKLOADS").1;
+            let rate = WORKLOADS
+                .iter()
+                .find(|(known, _)| *known == name)
+                .expect("the workload should be in WORKLOADS")
+                .1;
             format!("[[workload]]\nname = \"{name}\"\nclients = 3\nrate = {rate}")
         });
         let sync = self.syncs[run % self.syncs.len()];

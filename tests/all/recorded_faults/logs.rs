@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::runner::record::{Ending, Record, Sink, RecordEvent};
+use redis_cluster_sim::runner::record::{Ending, Record, RecordEvent, Sink};
 use redis_cluster_sim::runner::{self, LiveLogs, Options};
 use redis_cluster_sim::scenario;
 use redis_cluster_sim::scenario::diagnostic::Diagnostic;

@@ -70,7 +70,8 @@ pub(crate) fn assert_like_real(cases: impl IntoIterator<Item = Case>) {
         let factor = if case.nodes() > 20 { RUNS_PER_LARGE_SAMPLE } else { RUNS_PER_SAMPLE };
         let ours = simulate(&case, real[0].runs * factor);
         for Real { measure, runs, values } in real {
-            let simulated: Vec<u64> = ours.iter().filter_map(|run| run.get(measure).copied()).collect();
+            let simulated: Vec<u64> =
+                ours.iter().filter_map(|run| run.get(measure).copied()).collect();
             let happened = |times: &[u64], runs| -> Vec<u64> {
                 (0..runs).map(|run| u64::from(run < times.len())).collect()
             };
@@ -80,8 +81,12 @@ pub(crate) fn assert_like_real(cases: impl IntoIterator<Item = Case>) {
                 let slack = if is_count(measure) { 0 } else { LATE_MS };
                 p_value = p_value.min(ks_p_value(&values, &simulated, slack));
             }
-            let counts =
-                format!("in {} of {}, real {} of {runs}", simulated.len(), ours.len(), values.len());
+            let counts = format!(
+                "in {} of {}, real {} of {runs}",
+                simulated.len(),
+                ours.len(),
+                values.len()
+            );
             let times = format!("{:?}, real {:?}", deciles(&simulated), deciles(&values));
             let line = format!("{} {measure}: {times}, {counts}", case.name);
             println!("{line} ({p_value:.4})");

@@ -55,7 +55,10 @@ fn short_outage_explains_missing_failover() {
     let question = "not 7003 info role = master";
     for (step, reason) in [
         ("kill 7000 for 1500ms", "7000 was back after 1.5 s, before any node flagged it as PFAIL"),
-        ("pause 7000 for 1500ms", "7000 replied again after 1.5 s, before any node flagged it as PFAIL"),
+        (
+            "pause 7000 for 1500ms",
+            "7000 replied again after 1.5 s, before any node flagged it as PFAIL",
+        ),
         ("partition 7000 | rest for 1500ms", "7000 was reachable again after 1.5 s, before any"),
     ] {
         explains("", &["wait 5s", step, "wait 9s"], question, reason);
@@ -91,7 +94,12 @@ fn ineligible_replica_is_named_with_the_reason() {
 fn causes_are_limited_to_the_outage() {
     let steps = ["kill 7000 7001 for 60s", "wait 70s", "kill 7003 for 60s", "wait 70s"];
     let question = "why was 7000 not replaced?";
-    explains("", &steps, question, "when only 1 of 3 masters had flagged it as PFAIL and the quorum was 2");
+    explains(
+        "",
+        &steps,
+        question,
+        "when only 1 of 3 masters had flagged it as PFAIL and the quorum was 2",
+    );
 }
 
 /// A node ignores ownership updates for a slot that it is importing (§5.8.3).
@@ -158,7 +166,8 @@ fn a_single_node_that_has_moved_is_found_at_once() {
 /// Answers a question about the state `seconds` after the start of the timeline.
 fn why_at(plan: &Plan, question: &str, seconds: u64) -> String {
     let asked = Question::parse(question, plan).unwrap();
-    let story = Story::with_options(plan, &Options::default(), &asked.recording_options(), &mut Silence);
+    let story =
+        Story::with_options(plan, &Options::default(), &asked.recording_options(), &mut Silence);
     let at = why::zero(&story) + redis_cluster_sim::time::Span::secs(seconds);
     let answer = why::answer(&story, &asked, Some(at)).unwrap();
     let report = redis_cluster_sim::report::why::WhyReport { question, answer: &answer };
@@ -309,7 +318,12 @@ fn startup_delay_explains_outage() {
     let steps = ["restart 7000", "wait 10s"];
     let reason = "because 7000 has just started, and a master waits 2 s before serving";
     explains("", &steps, "why is the cluster down?", reason);
-    explains("", &steps, "why was there no failover?", "7000 was back immediately, before any node");
+    explains(
+        "",
+        &steps,
+        "why was there no failover?",
+        "7000 was back immediately, before any node",
+    );
 }
 
 #[test]

@@ -43,7 +43,9 @@ impl Binaries {
     pub fn feed_cli(&self, words: &[&str], lines: &[&str]) -> CliOutput {
         self.run(words, |child, _| {
             let mut stdin = child.stdin.take().unwrap();
-            stdin.write_all((lines.join("\n") + "\n").as_bytes()).expect("failed to write to redis-cli");
+            stdin
+                .write_all((lines.join("\n") + "\n").as_bytes())
+                .expect("failed to write to redis-cli");
         })
     }
 
@@ -199,8 +201,8 @@ impl Servers {
 
     /// Sends a space-separated command over a new connection.
     pub fn call(&self, number: usize, command: &str) -> Reply {
-        let mut client =
-            RespClient::connect("127.0.0.1", self.port(number)).expect("failed to connect to the server");
+        let mut client = RespClient::connect("127.0.0.1", self.port(number))
+            .expect("failed to connect to the server");
         client.call(&args(command.split(' '))).expect("a reply")
     }
 
@@ -286,7 +288,10 @@ impl Servers {
     fn owns(&self, number: usize, slot: u16) -> bool {
         let id = self.id(number);
         let view = self.topology(number);
-        let own = view.iter().find(|line| line.starts_with(&id)).expect("the server does not list itself");
+        let own = view
+            .iter()
+            .find(|line| line.starts_with(&id))
+            .expect("the server does not list itself");
         own.split(' ').skip(3).any(|range| {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
             let bounds = (first.parse::<u16>(), last.parse::<u16>());

@@ -175,7 +175,10 @@ fn nodes_that_are_gone_18_5() {
     toy.at(21713).alive = true;
     let mut cluster = start(&toy);
     cluster.world.kill(NodeNo(2)).unwrap();
-    assert_replays(&mut cluster, &["cli-c-redirect-to-dead-node", "cli-c-interactive-redirect-to-dead-node"]);
+    assert_replays(
+        &mut cluster,
+        &["cli-c-redirect-to-dead-node", "cli-c-interactive-redirect-to-dead-node"],
+    );
 }
 
 /// Replays an interactive session during which the server is killed and, optionally, restarted.
@@ -224,10 +227,15 @@ fn connection_lost_during_a_command_exits_18_5() {
     let invocation = Invocation { words, shell, ..Invocation::default() };
     let tool = cluster.tools.start(&mut cluster.world, invocation);
     cluster.run(Span::secs(60));
-    assert!(!matches!(cluster.tools.status(tool), Status::Ended(_)), "redis-cli should still be blocked");
+    assert!(
+        !matches!(cluster.tools.status(tool), Status::Ended(_)),
+        "redis-cli should still be blocked"
+    );
     cluster.world.kill(NodeNo(0)).unwrap();
     cluster.run(Span::secs(1));
-    let Status::Ended(code) = cluster.tools.status(tool) else { panic!("redis-cli should have exited") };
+    let Status::Ended(code) = cluster.tools.status(tool) else {
+        panic!("redis-cli should have exited")
+    };
     assert_eq!(code.0, transcript.exit);
     let text = cluster.tools.printed(tool, |printed| {
         printed.iter().map(|piece| String::from_utf8_lossy(&piece.text)).collect::<String>()

@@ -42,10 +42,7 @@ const NOT_VIRTUAL: &[(&str, &str)] = &[
     ("create-err-hostname-instead-of-ip", "hostnames are not resolved"),
     ("create-err-not-empty-keys", "a node without slots rejects keys"),
     ("reshard-err-back-to-back-replicas-lag", "the replicas catch up before redis-cli connects"),
-    (
-        "delnode-err-forget-unknown-node",
-        "the blacklist cannot be set through nodes.conf",
-    ),
+    ("delnode-err-forget-unknown-node", "the blacklist cannot be set through nodes.conf"),
     ("fix-with-unreachable-masters-forced", TIME_DEPENDENT),
     ("create-7-nodes-replicas-1-extra", TIME_DEPENDENT),
     (
@@ -70,7 +67,8 @@ const LONG: [&str; 5] = [
 
 /// Runs the recorded command against simulated nodes and compares the output.
 pub(crate) fn compare(name: &str, transcript: &Transcript, toy: &ToyCluster) {
-    let is_scripted = toy.nodes.iter().any(|node| !node.scripted.is_empty()) && !toy.scripts_are_realistic;
+    let is_scripted =
+        toy.nodes.iter().any(|node| !node.scripted.is_empty()) && !toy.scripts_are_realistic;
     let is_exempt = NOT_VIRTUAL.iter().any(|(is_exempt, _)| *is_exempt == name);
     let too_long = cfg!(debug_assertions) && LONG.contains(&name);
     if toy.nodes.is_empty() || is_scripted || is_exempt || too_long {

@@ -357,7 +357,8 @@ fn differences(name: &str, version: Version) -> String {
         let printed = Session::new(version, &ports, *cli_seed).replay(create).unwrap();
         replica_assignment(&printed) == replica_assignment(&create.text)
     };
-    let cli_seed = (1..200).find(matches_recording).expect("no seed reproduces the recorded assignment");
+    let cli_seed =
+        (1..200).find(matches_recording).expect("no seed reproduces the recorded assignment");
     let mut session = Session::new(version, &ports, cli_seed);
     let mut report = String::new();
     for section in &sections {

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 
 use rayon::prelude::*;
 use redis_cluster_sim::rng::{Purpose, Seed, SmallStream};
-use redis_cluster_sim::runner::record::{Record, Sink, RecordEvent};
+use redis_cluster_sim::runner::record::{Record, RecordEvent, Sink};
 use redis_cluster_sim::runner::{self, Options};
 use redis_cluster_sim::scenario::{self, draft};
 use redis_cluster_sim::time::{Span, Time};
@@ -27,7 +27,8 @@ struct RandomCluster {
 
 fn random_cluster(rng: &mut SmallStream) -> RandomCluster {
     let masters = 3 + rng.below(3);
-    let mut cluster = RandomCluster { listing: String::new(), shards: Vec::new(), addresses: Vec::new() };
+    let mut cluster =
+        RandomCluster { listing: String::new(), shards: Vec::new(), addresses: Vec::new() };
     let mut add = |number: u32, host: u32, role: String| {
         let address = format!("10.0.0.{}:{}", host + 1, 7000 + number);
         let listing = &mut cluster.listing;

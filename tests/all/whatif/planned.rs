@@ -51,7 +51,10 @@ fn a_reboot_takes_minutes_where_the_only_replica_is_down() {
 #[test]
 fn one_of_three_masters_is_not_a_quorum() {
     let text = printed(A_DEAD_PROCESS, "kill host 10.0.0.2");
-    assert!(text.contains("The remaining master cannot form a quorum, so there is no failover."), "{text}");
+    assert!(
+        text.contains("The remaining master cannot form a quorum, so there is no failover."),
+        "{text}"
+    );
 }
 
 /// With only half of the masters left, a replica needs TAKEOVER. The current epoch from the listing
@@ -134,7 +137,8 @@ fn a_recovery_is_counted_from_the_fault() {
     let question = of(THREE_HOSTS, "partition 10.0.0.1:6379 10.0.0.2:6379 | rest");
     let answer = answer(&question);
     let all: Vec<usize> = answer.hit.iter().chain(&answer.others).copied().collect();
-    let (lasts, over) = (answer.trial.outage(&all).worst(), answer.trial.recovered_after(&all).worst());
+    let (lasts, over) =
+        (answer.trial.outage(&all).worst(), answer.trial.recovered_after(&all).worst());
     assert!(over > lasts + Span::secs(1), "{over:?} {lasts:?}");
     let text = render(&question, &answer).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(text.contains("During that time, all slots are unavailable for"), "{text}");

@@ -7,7 +7,7 @@
 use super::Shell;
 use super::host::Address;
 use super::numbers::{atof, atoi, strtol};
-use super::release::{MOVES_SLOT_RANGES, USES_PRIMARY, ToolRelease};
+use super::release::{MOVES_SLOT_RANGES, ToolRelease, USES_PRIMARY};
 use sim_store::resp::{Args, args};
 use sim_store::rules::Since;
 use sim_store::time::Span;

@@ -203,7 +203,8 @@ fn read_string(
     start: usize,
     length: usize,
 ) -> Result<Option<(Read, usize)>, BadReply> {
-    let Some(terminator) = rest[start..].get(length..).and_then(|terminator| terminator.get(..LINE_END.len()))
+    let Some(terminator) =
+        rest[start..].get(length..).and_then(|terminator| terminator.get(..LINE_END.len()))
     else {
         return Ok(None);
     };

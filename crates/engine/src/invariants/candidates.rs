@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use crate::invariants::per_node::PerNode;
-use crate::invariants::{Invariant, InvariantCheck, Report, EventContext};
+use crate::invariants::{EventContext, Invariant, InvariantCheck, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
-use sim_node::effect::notice::{PromotionBasis, NodeRole, Notice, AdminCommand};
+use sim_node::effect::notice::{AdminCommand, NodeRole, Notice, PromotionBasis};
 use sim_store::id::NodeIx;
 use sim_store::rules::Timing;
 use sim_store::time::{Millis, Span, Time};
@@ -70,7 +70,8 @@ impl InvariantCheck for CandidateChecks {
                 // That its time is over, the replica notices in a cron (§8.5.1).
                 let valid = (ctx.view.node(node).timing().manual_failover() + CRON_SLACK).span();
                 let is_recent = |at: Time| ctx.record.at <= at + valid;
-                let is_manual = delay <= Millis(0) && self.failover_requested.of(node).is_some_and(is_recent);
+                let is_manual =
+                    delay <= Millis(0) && self.failover_requested.of(node).is_some_and(is_recent);
                 let too_early = !is_manual && self.is_too_early(ctx, node, offset);
                 let skipped_delay = delay <= Millis(0) && self.has_uninformed_sibling(ctx, node);
                 *self.last_request.of(node) = VoteRequest { is_manual, too_early, skipped_delay };
@@ -120,14 +121,22 @@ impl CandidateChecks {
             && ctx.view.nodes().any(|(other, peer_view)| {
                 peer_view.is_responsive()
                     && peer_view.role() == node_view.role()
-                    && peer_view.name().is_some_and(|name| node_view.role_of(name) == node_view.role())
+                    && peer_view
+                        .name()
+                        .is_some_and(|name| node_view.role_of(name) == node_view.role())
                     && !self.failures.contains(&(other, master))
             })
     }
 
     /// The replica that takes the place of a dead master has data of that master's history, not of another one that
     /// it followed before (§8.3 compares offsets whatever they are of), and as much of it as the others.
-    fn promoted(&mut self, ctx: &EventContext<'_>, report: &mut Report, winner: NodeNo, over: NodeIx) {
+    fn promoted(
+        &mut self,
+        ctx: &EventContext<'_>,
+        report: &mut Report,
+        winner: NodeNo,
+        over: NodeIx,
+    ) {
         let Some(old) = ctx.view.named(over) else { return };
         let last_request = *self.last_request.of(winner);
         if last_request.is_manual {

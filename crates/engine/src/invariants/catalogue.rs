@@ -175,18 +175,16 @@ impl Invariant {
                 "strangers-stay-out",
                 "a node adds a peer only through CLUSTER MEET or gossip from a known node",
             ),
-            Invariant::ForgottenNodesStayAway => (
-                "forgotten-nodes-stay-away",
-                "a forgotten node is not added back for one minute",
-            ),
+            Invariant::ForgottenNodesStayAway => {
+                ("forgotten-nodes-stay-away", "a forgotten node is not added back for one minute")
+            }
             Invariant::ReplicatedWritesSurvive => (
                 "replicated-writes-survive",
                 "an acknowledged write that reached all replicas survives as long as one of them does",
             ),
-            Invariant::BestReplicaWins => (
-                "best-replica-wins",
-                "the eligible replica with the most data wins the election",
-            ),
+            Invariant::BestReplicaWins => {
+                ("best-replica-wins", "the eligible replica with the most data wins the election")
+            }
             Invariant::SavedBeforeSaid => (
                 "saved-before-said",
                 "a node persists its epochs and votes before it sends them to other nodes",
@@ -223,17 +221,16 @@ impl Invariant {
                 "orphans-get-replicas",
                 "an orphaned master gets a replica from a master that has one to spare",
             ),
-            Invariant::FailIsCleared => (
-                "fail-is-cleared",
-                "once faults stop, no live node remains marked as FAIL",
-            ),
-            Invariant::MembershipIsMutual => (
-                "membership-is-mutual",
-                "once faults stop, if node A knows node B, then B knows A",
-            ),
-            Invariant::MovedSlotsStayMoved => {
-                ("moved-slots-stay-moved", "a confirmed slot migration or failover is never reverted")
+            Invariant::FailIsCleared => {
+                ("fail-is-cleared", "once faults stop, no live node remains marked as FAIL")
             }
+            Invariant::MembershipIsMutual => {
+                ("membership-is-mutual", "once faults stop, if node A knows node B, then B knows A")
+            }
+            Invariant::MovedSlotsStayMoved => (
+                "moved-slots-stay-moved",
+                "a confirmed slot migration or failover is never reverted",
+            ),
         }
     }
 

@@ -66,7 +66,8 @@ impl DataLineage {
             }
             Notice::Promoted { over, .. } => {
                 self.0.of(node).has_served = true;
-                if let Some(master) = view.named(over).filter(|&master| view.node(master).is_running())
+                if let Some(master) =
+                    view.named(over).filter(|&master| view.node(master).is_running())
                     && self.0.of(master).has_served
                 {
                     self.0.of(master).extent = DataExtent::Until(at);

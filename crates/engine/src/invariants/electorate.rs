@@ -11,15 +11,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 
-use crate::invariants::trigger::NoticeTrigger;
-use crate::invariants::per_node::PerNode;
 use crate::invariants::fault_state::FaultState;
+use crate::invariants::per_node::PerNode;
+use crate::invariants::trigger::NoticeTrigger;
 use crate::network::NodeNo;
 use crate::world::View;
 use crate::world::observe::RecordPayload;
 use crate::world::view::NodeView;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{PromotionBasis, NodeRole, AdminCommand};
+use sim_node::effect::notice::{AdminCommand, NodeRole, PromotionBasis};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 use sim_store::rules::{Rule, majority};
@@ -125,8 +125,9 @@ impl Electorate {
             }
             RecordPayload::Ended { node, .. } | RecordPayload::Crashed { node, .. } => {
                 let changed = view.node(node).name().and_then(|name| self.changed.get(&name));
-                let is_recent =
-                    changed.is_some_and(|&changed| fault_state.is_cut() || at.since(changed) < PROPAGATION_SLACK);
+                let is_recent = changed.is_some_and(|&changed| {
+                    fault_state.is_cut() || at.since(changed) < PROPAGATION_SLACK
+                });
                 if is_recent {
                     self.died_early.extend(view.node(node).name());
                     if !self.claim_has_propagated(view, node) {
@@ -185,8 +186,13 @@ impl Electorate {
             {
                 if let Some(successor) = me() {
                     let master = view.named(over);
-                    let is_reachable = master.is_some_and(|master| fault_state.can_talk(node, master));
-                    let delay = if is_reachable { fault_state.node_timeout() + PROPAGATION_SLACK } else { Span::ZERO };
+                    let is_reachable =
+                        master.is_some_and(|master| fault_state.can_talk(node, master));
+                    let delay = if is_reachable {
+                        fault_state.node_timeout() + PROPAGATION_SLACK
+                    } else {
+                        Span::ZERO
+                    };
                     self.unaware.retain(|&(old, _), _| old != successor);
                     self.unaware.insert((over, successor), at + delay);
                 }
@@ -228,12 +234,17 @@ impl Electorate {
         let sides = fault_state.sides();
         let settled = &self.settled;
         self.unaware.retain(|&(old, successor), until| {
-            let Some(successor) = view.named(successor).filter(|&successor| view.node(successor).is_responsive()) else {
+            let Some(successor) =
+                view.named(successor).filter(|&successor| view.node(successor).is_responsive())
+            else {
                 return true;
             };
             let Some(old) = view.named(old) else { return false };
-            let Some(side) = sides.iter().find(|side| side.contains(&successor)) else { return false };
-            let is_present = |&&name: &&NodeIx| view.named(name).is_some_and(|no| side.contains(&no));
+            let Some(side) = sides.iter().find(|side| side.contains(&successor)) else {
+                return false;
+            };
+            let is_present =
+                |&&name: &&NodeIx| view.named(name).is_some_and(|no| side.contains(&no));
             let masters = settled.iter().filter(is_present).count();
             let is_unaware =
                 *until >= at && !side.contains(&old) && masters < majority(settled.len());
@@ -266,7 +277,9 @@ impl Electorate {
     fn old_master_keeps_vote(&mut self, at: Time, node: NodeNo, node_view: &NodeView) -> bool {
         let failover_requested = *self.failover_requested.of(node);
         node_view.settings().version.has(Rule::TakeoversHaveNoVote)
-            && failover_requested.is_some_and(|requested_at| at.since(requested_at) < node_view.timing().manual_failover().span())
+            && failover_requested.is_some_and(|requested_at| {
+                at.since(requested_at) < node_view.timing().manual_failover().span()
+            })
     }
 
     /// Whether a node has claimed other slots so lately that what it said before may still be under way.
@@ -277,9 +290,9 @@ impl Electorate {
     /// Whether a master was elected lately, so that it may not have heard of another one that was, too.
     pub(crate) fn has_just_won(&self, master: NodeIx) -> bool {
         let is_recent = self.has_just_changed(master);
-        self.unaware
-            .iter()
-            .any(|(&(_, successor), &until)| successor == master && (is_recent || self.now <= until))
+        self.unaware.iter().any(|(&(_, successor), &until)| {
+            successor == master && (is_recent || self.now <= until)
+        })
     }
 
     /// Whether a node was elected, and has stepped down again since some time.
@@ -292,8 +305,9 @@ impl Electorate {
     /// Whether a master with slots may vote by the rules of its version.
     pub(crate) fn has_vote(&self, view: &View, master: NodeIx) -> bool {
         let Some(node_view) = view.named(master).map(|node| view.node(node)) else { return true };
-        let is_over =
-            |&old: &NodeIx| !node_view.knows(old) || node_view.role_of(old) == NodeRole::Replica(Some(master));
+        let is_over = |&old: &NodeIx| {
+            !node_view.knows(old) || node_view.role_of(old) == NodeRole::Replica(Some(master))
+        };
         !node_view.settings().version.has(Rule::TakeoversHaveNoVote)
             || self.takeovers.get(&master).is_none_or(is_over)
     }
@@ -301,7 +315,8 @@ impl Electorate {
     /// A process has told for the first time what it has found on its disk. If it is a master with slots, the cluster was
     /// formed before the run began, and all nodes have found the same.
     fn record_startup_state(&mut self, node_view: &NodeView) {
-        let is_owner = |name: &NodeIx| node_view.role() == NodeRole::Master && node_view.owns_slots(*name);
+        let is_owner =
+            |name: &NodeIx| node_view.role() == NodeRole::Master && node_view.owns_slots(*name);
         if let Some(name) = node_view.name().filter(is_owner)
             && !self.settled.contains(&name)
         {
@@ -312,7 +327,9 @@ impl Electorate {
 
     /// The present masters have to become known, which takes time.
     fn schedule_settle(&mut self, at: Time, fault_state: &FaultState) {
-        let is_pending = self.current != self.settled && !fault_state.is_cut() && self.died_unannounced.is_empty();
+        let is_pending = self.current != self.settled
+            && !fault_state.is_cut()
+            && self.died_unannounced.is_empty();
         self.due = is_pending.then(|| at + fault_state.node_timeout() + PROPAGATION_SLACK);
     }
 
@@ -321,7 +338,10 @@ impl Electorate {
         let Some(name) = view.node(node).name() else { return true };
         let claim = self.claims.get(&name).map_or(&[][..], |claim| &claim.slots);
         let mut others = view.nodes().filter(|&(other, node_view)| {
-            other != node && node_view.is_responsive() && node_view.role() == NodeRole::Master && node_view.knows(name)
+            other != node
+                && node_view.is_responsive()
+                && node_view.role() == NodeRole::Master
+                && node_view.knows(name)
         });
         others.all(|(_, node_view)| {
             let known = node_view.slots().runs().iter().filter(|run| run.owner == name);
@@ -330,7 +350,13 @@ impl Electorate {
     }
 
     /// A node may claim other slots now, or in another epoch.
-    fn update_claim(&mut self, at: Time, node_view: &NodeView, view: &View, fault_state: &FaultState) -> bool {
+    fn update_claim(
+        &mut self,
+        at: Time,
+        node_view: &NodeView,
+        view: &View,
+        fault_state: &FaultState,
+    ) -> bool {
         let Some(name) = node_view.name() else { return false };
         let mut claim = Claim { epoch: node_view.config_epoch(), slots: Vec::new() };
         if node_view.role() == NodeRole::Master {
@@ -340,7 +366,9 @@ impl Electorate {
         if self.claims.get(&name) == Some(&claim) {
             return false;
         }
-        if at > Time::ZERO && self.claims.get(&name).map(|previous| &previous.slots) != Some(&claim.slots) {
+        if at > Time::ZERO
+            && self.claims.get(&name).map(|previous| &previous.slots) != Some(&claim.slots)
+        {
             self.changed.insert(name, at);
         }
         match claim.slots.is_empty() {
@@ -437,7 +465,9 @@ fn is_covered((first, last): (Slot, Slot), others: &[(Slot, Slot)]) -> bool {
 /// knows the cluster and that all others have forgotten: its messages are ignored (§5.1).
 fn are_connected(view: &View, one: NodeIx, other: NodeIx) -> bool {
     let knows = |one, other| view.named(one).is_none_or(|node| view.node(node).knows(other));
-    let mut others = view.nodes().filter(|(_, node_view)| node_view.name() != Some(other) && node_view.is_responsive());
+    let mut others = view
+        .nodes()
+        .filter(|(_, node_view)| node_view.name() != Some(other) && node_view.is_responsive());
     knows(one, other) || knows(other, one) && others.any(|(_, node_view)| node_view.knows(other))
 }
 

@@ -1,10 +1,10 @@
 //! Epochs: they only grow, and what others have heard of them is on the disk (§2.8, §12.2).
 
 use crate::invariants::per_node::PerNode;
-use crate::invariants::{Invariant, InvariantCheck, Report, EventContext};
+use crate::invariants::{EventContext, Invariant, InvariantCheck, Report};
 use crate::network::NodeNo;
 use crate::world::observe::{Fault, RecordPayload};
-use sim_node::effect::notice::{NodeRole, Notice, AdminCommand};
+use sim_node::effect::notice::{AdminCommand, NodeRole, Notice};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 use sim_store::time::Time;
@@ -122,7 +122,13 @@ fn current_epoch(ctx: &EventContext<'_>, report: &mut Report, node: NodeNo, epoc
 
 impl Epochs {
     /// A node has this configEpoch now.
-    fn own_epoch(&mut self, ctx: &EventContext<'_>, report: &mut Report, node: NodeNo, epoch: Epoch) {
+    fn own_epoch(
+        &mut self,
+        ctx: &EventContext<'_>,
+        report: &mut Report,
+        node: NodeNo,
+        epoch: Epoch,
+    ) {
         let epochs = self.0.of(node);
         epochs.in_memory.config = epoch;
         // What was found on the disk is there. The epoch of a node that knows no other one is not synced, and no node
@@ -187,7 +193,13 @@ impl Epochs {
     }
 
     /// A vote has arrived, which must be on the voter's disk (§0.1.2, §8.4.7).
-    fn vote_arrived(&mut self, ctx: &EventContext<'_>, report: &mut Report, from: NodeIx, epoch: Epoch) {
+    fn vote_arrived(
+        &mut self,
+        ctx: &EventContext<'_>,
+        report: &mut Report,
+        from: NodeIx,
+        epoch: Epoch,
+    ) {
         let Some(voter) = ctx.view.named(from) else { return };
         report.checked(Invariant::SavedBeforeSaid);
         if self.0.of(voter).on_disk(ctx.record.at).vote < epoch {
@@ -265,9 +277,7 @@ mod tests {
 
     #[test]
     fn vote_may_arrive_after_voter_restarts() {
-        for (is_synced, expected) in
-            [(true, None), (false, Some("vote-sent-unsaved"))]
-        {
+        for (is_synced, expected) in [(true, None), (false, Some("vote-sent-unsaved"))] {
             let (mut mock, epoch) = (MockCluster::new(), Epoch(9));
             mock.emit(1, Notice::Vote { to: NodeIx(5), epoch });
             mock.save(1, Span::millis(5));

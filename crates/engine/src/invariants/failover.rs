@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::invariants::data_lineage::DataExtent;
-use crate::invariants::quiescent::QuiescentCluster;
 use crate::invariants::fault_state::FaultState;
-use crate::invariants::{ReportContext, Invariant, InvariantCheck, Report, EventContext};
+use crate::invariants::quiescent::QuiescentCluster;
+use crate::invariants::{EventContext, Invariant, InvariantCheck, Report, ReportContext};
 use crate::network::NodeNo;
 use crate::world::View;
 use crate::world::observe::RecordPayload;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Denial, NodeRole, AdminCommand};
+use sim_node::effect::notice::{AdminCommand, Denial, NodeRole};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 use sim_store::rules::{Rule, Version};
@@ -39,7 +39,9 @@ impl InvariantCheck for Detection {
     }
 
     fn check_quiescent(&self, quiescent: &QuiescentCluster<'_>, report: &mut Report) {
-        for (node, node_view) in quiescent.clusters.iter().flat_map(|cluster| quiescent.members(cluster)) {
+        for (node, node_view) in
+            quiescent.clusters.iter().flat_map(|cluster| quiescent.members(cluster))
+        {
             for other in node_view.known() {
                 let Some(dead) = quiescent.view.named(other) else { continue };
                 if reaches(quiescent.view, quiescent.fault_state, node, other) {
@@ -83,7 +85,12 @@ impl InvariantCheck for Detection {
                         true if agreeing == 1 => "pfail-with-single-master",
                         true => "stuck-in-pfail",
                     };
-                    report.add_missed_deadline(Invariant::DeadNodesAreDetected, reason, quiescent.at, vec![dead, node]);
+                    report.add_missed_deadline(
+                        Invariant::DeadNodesAreDetected,
+                        reason,
+                        quiescent.at,
+                        vec![dead, node],
+                    );
                 }
             }
         }
@@ -236,14 +243,18 @@ impl Failovers {
         for vacancy in self.vacant.values_mut() {
             let Some(due) = vacancy.due.filter(|&due| due < now) else { continue };
             vacancy.due = None;
-            let (reason, nodes) = (vacancy.failure_reason(), vacancy.candidates.keys().copied().collect());
+            let (reason, nodes) =
+                (vacancy.failure_reason(), vacancy.candidates.keys().copied().collect());
             report.checked(Invariant::ShardsGetNewMasters);
             report.add_missed_deadline(Invariant::ShardsGetNewMasters, reason, due, nodes);
         }
     }
 
     fn update_vacancies_of(&mut self, node: NodeNo, note: impl Fn(&mut Vacancy)) {
-        self.vacant.values_mut().filter(|vacancy| vacancy.candidates.contains_key(&node)).for_each(note);
+        self.vacant
+            .values_mut()
+            .filter(|vacancy| vacancy.candidates.contains_key(&node))
+            .for_each(note);
     }
 
     fn taken_over(&mut self, master: NodeIx, report: &mut Report) {
@@ -253,7 +264,13 @@ impl Failovers {
         }
     }
 
-    fn notice(&mut self, ctx: &EventContext<'_>, node: NodeNo, notice: Notice, report: &mut Report) {
+    fn notice(
+        &mut self,
+        ctx: &EventContext<'_>,
+        node: NodeNo,
+        notice: Notice,
+        report: &mut Report,
+    ) {
         match notice {
             Notice::Fail { about, .. } => {
                 if let Some(vacancy) = self.vacant.get_mut(&about)
@@ -286,7 +303,8 @@ impl Failovers {
                 let at = ctx.record.at;
                 let order = ctx.view.node(node).timing().manual_failover().span();
                 let requested_at = self.failover_requested.get(&node);
-                let is_failed_manual = requested_at.is_some_and(|&requested_at| at.since(requested_at) < order);
+                let is_failed_manual =
+                    requested_at.is_some_and(|&requested_at| at.since(requested_at) < order);
                 let candidacy = Candidacy { requests_at: at + delay.span(), is_failed_manual };
                 self.candidates.insert(node, candidacy);
             }
@@ -305,7 +323,9 @@ impl Failovers {
             {
                 self.outbid = Some(self.newest_request);
             }
-            Notice::DataTooOld { .. } => self.update_vacancies_of(node, |vacancy| vacancy.is_too_old = true),
+            Notice::DataTooOld { .. } => {
+                self.update_vacancies_of(node, |vacancy| vacancy.is_too_old = true)
+            }
             Notice::VoteRefused { to, epoch, why } => {
                 if let Some(candidate) = ctx.view.named(to) {
                     let voter = ctx.view.node(node).settings().version;
@@ -338,7 +358,10 @@ impl Failovers {
             }
             _ => false,
         };
-        let own = self.vacant.iter_mut().filter(|(_, vacancy)| vacancy.candidates.contains_key(&candidate));
+        let own = self
+            .vacant
+            .iter_mut()
+            .filter(|(_, vacancy)| vacancy.candidates.contains_key(&candidate));
         for (&master, vacancy) in own {
             vacancy.refused = Some(why);
             if is_split {
@@ -354,12 +377,14 @@ impl Failovers {
             NodeRole::Replica(Some(master)) if node_view.is_responsive() => Some((node, master)),
             _ => None,
         });
-        let disconnected = replicas.filter(|&(node, master)| !reaches(view, fault_state, node, master));
+        let disconnected =
+            replicas.filter(|&(node, master)| !reaches(view, fault_state, node, master));
         let since = |node, master| match self.disconnected.get(&node) {
             Some(&(before, since)) if before == master => since,
             _ => ctx.record.at,
         };
-        self.disconnected = disconnected.map(|(node, master)| (node, (master, since(node, master)))).collect();
+        self.disconnected =
+            disconnected.map(|(node, master)| (node, (master, since(node, master)))).collect();
         if !fault_state.is_steady() {
             // What comes of this cannot be foretold.
             self.vacant.values_mut().for_each(|vacancy| vacancy.due = None);
@@ -438,7 +463,9 @@ fn can_be_elected(
     // They have to tell each other. A node that was told to forget another one ignores what that says (§5.1).
     let listens = |node, other| {
         let node_view = view.node(node);
-        !fault_state.is_forgotten(other) || node_view.name() == Some(other) || node_view.knows(other)
+        !fault_state.is_forgotten(other)
+            || node_view.name() == Some(other)
+            || node_view.knows(other)
     };
     let is_heard = |master: NodeIx| {
         let number = view.named(master);
@@ -467,8 +494,9 @@ impl Vacancy {
         candidates: &BTreeMap<NodeNo, Candidacy>,
     ) {
         let (at, retry) = (ctx.record.at, retry(ctx.fault_state));
-        let must_wait =
-            |candidate| candidates.get(candidate).is_some_and(|last: &Candidacy| last.requests_at + retry > at);
+        let must_wait = |candidate| {
+            candidates.get(candidate).is_some_and(|last: &Candidacy| last.requests_at + retry > at)
+        };
         self.is_early = self.candidates.keys().any(must_wait);
         let may_ask = |candidate| {
             let last = candidates.get(candidate).filter(|last| last.is_failed_manual);
@@ -520,9 +548,7 @@ impl Vacancy {
     fn failure_reason(&self) -> &'static str {
         match self.refused {
             _ if self.is_too_old => "replica-data-too-old",
-            _ if !self.has_asked && !self.is_known => {
-                "replicas-unaware-of-failure"
-            }
+            _ if !self.has_asked && !self.is_known => "replicas-unaware-of-failure",
             _ if !self.has_asked && self.is_early => "election-retry-pending",
             _ if !self.has_asked => "no-election",
             Some(Denial::AlreadyVoted) if self.splits == MAX_SPLIT_ROUNDS && self.is_split() => {
@@ -531,9 +557,7 @@ impl Vacancy {
             None => "no-votes",
             Some(Denial::OldRequest(_)) => "denied-old-epoch",
             Some(Denial::AlreadyVoted) => "denied-already-voted",
-            Some(Denial::IsMaster | Denial::MasterUnknown) => {
-                "denied-master-unknown"
-            }
+            Some(Denial::IsMaster | Denial::MasterUnknown) => "denied-master-unknown",
             Some(Denial::MasterUp) => "denied-master-up",
             Some(Denial::JustStarted) => "denied-just-started",
             Some(Denial::TooSoon(_)) => "denied-too-soon",

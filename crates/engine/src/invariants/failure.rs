@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::invariants::per_node::PerNode;
-use crate::invariants::{Invariant, InvariantCheck, Report, EventContext};
+use crate::invariants::{EventContext, Invariant, InvariantCheck, Report};
 use crate::network::NodeNo;
 use crate::world::observe::{Fault, RecordPayload};
 use crate::world::view::NodeView;
@@ -89,7 +89,8 @@ impl InvariantCheck for FailureChecks {
                 Notice::Serving if at > Time::ZERO => {
                     let delay = ctx.view.node(node).timing().writable_delay().span();
                     let history = self.nodes.of(node);
-                    history.checks_state_from = history.checks_state_from.max(Time((at + delay).0.saturating_sub(1_000)));
+                    history.checks_state_from =
+                        history.checks_state_from.max(Time((at + delay).0.saturating_sub(1_000)));
                 }
                 Notice::State { ok, .. } => {
                     let history = self.nodes.of(node);
@@ -108,8 +109,7 @@ impl InvariantCheck for FailureChecks {
                     history.serves_since = None;
                 }
                 Notice::SlotMigration { to, begins, .. } => {
-                    self.nodes.of(node).imports =
-                        begins && ctx.view.node(node).name() == Some(to);
+                    self.nodes.of(node).imports = begins && ctx.view.node(node).name() == Some(to);
                 }
                 Notice::Slots { to, .. } => {
                     let history = self.nodes.of(node);
@@ -258,8 +258,15 @@ impl FailureChecks {
     }
 
     /// Whether a reporter holds a failure against a node, or did so as long ago as a report counts.
-    fn is_valid(&self, ctx: &EventContext<'_>, node: NodeNo, about: NodeIx, reporter: NodeIx) -> bool {
-        let Some(node_view) = ctx.view.named(reporter).map(|reporter| ctx.view.node(reporter)) else {
+    fn is_valid(
+        &self,
+        ctx: &EventContext<'_>,
+        node: NodeNo,
+        about: NodeIx,
+        reporter: NodeIx,
+    ) -> bool {
+        let Some(node_view) = ctx.view.named(reporter).map(|reporter| ctx.view.node(reporter))
+        else {
             return true;
         };
         let valid = validity(ctx, node);
@@ -306,7 +313,12 @@ impl FailureChecks {
             report.checked(Invariant::MinoritiesStopServing);
             if node_view.state_ok() {
                 let reason = "serves-in-minority";
-                report.add_violation(Invariant::MinoritiesStopServing, reason, ctx.record, vec![node]);
+                report.add_violation(
+                    Invariant::MinoritiesStopServing,
+                    reason,
+                    ctx.record,
+                    vec![node],
+                );
             }
         }
         if let Some(since) = history.serves_since.take()

@@ -8,8 +8,8 @@ use crate::invariants::addresses::Addresses;
 use crate::invariants::trigger::NoticeTrigger;
 use crate::network::graph::{Path, Paths};
 use crate::network::{NodeNo, Site};
-use crate::world::observe::{Fault, RecordPayload};
 use crate::world::interception::Interception;
+use crate::world::observe::{Fault, RecordPayload};
 use crate::world::{Program, World};
 use sim_node::config::Mode;
 use sim_node::effect::Notice;
@@ -124,7 +124,12 @@ impl FaultState {
     }
 
     /// Takes note of something that has happened. Says whether the cluster has to settle anew, and why.
-    pub(crate) fn absorb(&mut self, at: Time, what: &RecordPayload<'_>, trigger: NoticeTrigger) -> Option<DisturbanceSource> {
+    pub(crate) fn absorb(
+        &mut self,
+        at: Time,
+        what: &RecordPayload<'_>,
+        trigger: NoticeTrigger,
+    ) -> Option<DisturbanceSource> {
         self.addresses.absorb(what);
         match *what {
             RecordPayload::Fault(Fault::Snapshot(_)) => return None,
@@ -138,10 +143,14 @@ impl FaultState {
                     self.starting.insert(node);
                 }
             }
-            RecordPayload::Ended { node, .. } | RecordPayload::Notice { node, notice: Notice::Serving } => {
+            RecordPayload::Ended { node, .. }
+            | RecordPayload::Notice { node, notice: Notice::Serving } => {
                 self.starting.remove(&node);
             }
-            RecordPayload::Notice { notice: Notice::Promoted { .. } | Notice::Migrated { .. }, .. } => {
+            RecordPayload::Notice {
+                notice: Notice::Promoted { .. } | Notice::Migrated { .. },
+                ..
+            } => {
                 if self.settles_at().is_some_and(|settled| settled <= at) {
                     self.role_changes_since = at;
                 }
@@ -165,7 +174,8 @@ impl FaultState {
             }
             RecordPayload::Notice { notice: Notice::Stalled(_), .. } => {}
             // What has come of an order is known by now.
-            RecordPayload::Notice { node: node_no, notice: Notice::AllTold } => match trigger.order {
+            RecordPayload::Notice { node: node_no, notice: Notice::AllTold } => match trigger.order
+            {
                 Some(AdminCommand::Forget(node)) => {
                     self.banned_until = at + self.timing().blacklist().span() + ROUNDING;
                     self.forgotten.insert(node);
@@ -323,7 +333,8 @@ impl FaultState {
             remaining.remove(0);
             let mut next = 0;
             while let Some(&node) = side.get(next) {
-                let (near, far) = remaining.into_iter().partition(|&other| self.can_talk(node, other));
+                let (near, far) =
+                    remaining.into_iter().partition(|&other| self.can_talk(node, other));
                 remaining = far;
                 side.extend::<Vec<NodeNo>>(near);
                 next += 1;
@@ -344,7 +355,11 @@ impl FaultState {
         let after = |begin: Time, halves: u64| begin + timeout.half().times(halves) + DELAYS;
         let after_faults = after(self.since.max(self.stale_until).max(self.banned_until), 5);
         let after_role_change = after(self.last_role_change, 1);
-        self.is_steady().then(|| after_faults.max(after_role_change).min(after(after_faults.max(self.role_changes_since), 12)))
+        self.is_steady().then(|| {
+            after_faults
+                .max(after_role_change)
+                .min(after(after_faults.max(self.role_changes_since), 12))
+        })
     }
 }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::invariants::per_node::PerNode;
-use crate::invariants::{ReportContext, Invariant, InvariantCheck, Report, EventContext};
+use crate::invariants::{EventContext, Invariant, InvariantCheck, Report, ReportContext};
 use crate::network::{NodeNo, Site};
 use crate::world::ProcessStatus;
 use crate::world::observe::{Fault, RecordPayload};
@@ -76,7 +76,9 @@ impl InvariantCheck for Isolation {
         let at = ctx.record.at;
         if self.next.is_some_and(|next| next < at) {
             let late = match ctx.record.what {
-                RecordPayload::Notice { node, notice: Notice::State { ok: false, .. } } => Some(node),
+                RecordPayload::Notice { node, notice: Notice::State { ok: false, .. } } => {
+                    Some(node)
+                }
                 _ => None,
             };
             self.check_deadlines(ctx.view, report, at, late);
@@ -141,7 +143,9 @@ impl IsolationState {
 impl Isolation {
     fn track_activity(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
         match ctx.record.what {
-            RecordPayload::Notice { node, notice: Notice::Stalled(_) } => self.nodes.of(node).missed = None,
+            RecordPayload::Notice { node, notice: Notice::Stalled(_) } => {
+                self.nodes.of(node).missed = None
+            }
             RecordPayload::Notice { node, .. } | RecordPayload::Saved { node, .. } => {
                 self.nodes.of(node).is_heard(node, ctx.record.at, report);
             }
@@ -160,7 +164,8 @@ impl Isolation {
         match fault {
             Fault::Partition(groups) => {
                 let nodes = ctx.view.nodes().len() as u32;
-                let baseline = NetworkBaseline { begin: at, nodes, cut: std::mem::take(&mut self.cut) };
+                let baseline =
+                    NetworkBaseline { begin: at, nodes, cut: std::mem::take(&mut self.cut) };
                 let ways = baseline.between(groups);
                 self.cut = baseline.cut;
                 self.cut.extend(ways);
@@ -239,16 +244,24 @@ impl Isolation {
     fn is_isolated(&mut self, ctx: &EventContext<'_>, node: NodeNo) -> bool {
         let view = ctx.view;
         let node_view = view.node(node);
-        if !node_view.is_responsive() || node_view.role() != NodeRole::Master || self.nodes.of(node).clock_changed {
+        if !node_view.is_responsive()
+            || node_view.role() != NodeRole::Master
+            || self.nodes.of(node).clock_changed
+        {
             return false;
         }
-        let reaches =
-            |master| can_reach(ctx, node, master) || is_vouched_for(ctx, node, master);
+        let reaches = |master| can_reach(ctx, node, master) || is_vouched_for(ctx, node, master);
         ctx.electorate.min_size(view, node) > 0 && !ctx.electorate.is_majority(view, node, reaches)
     }
 
     /// Some have to have noticed by now.
-    fn check_deadlines(&mut self, view: &View, report: &mut Report, now: Time, late: Option<NodeNo>) {
+    fn check_deadlines(
+        &mut self,
+        view: &View,
+        report: &mut Report,
+        now: Time,
+        late: Option<NodeNo>,
+    ) {
         self.next = None;
         for (node, node_view) in view.nodes() {
             let known = self.nodes.of(node);
@@ -262,7 +275,9 @@ impl Isolation {
             }
             isolated.is_over = true;
             // A node that has just joined knows few masters (§3.8). Without slots it serves nothing.
-            if isolated.counts_others && !node_view.name().is_some_and(|name| node_view.owns_slots(name)) {
+            if isolated.counts_others
+                && !node_view.name().is_some_and(|name| node_view.owns_slots(name))
+            {
                 continue;
             }
             report.checked(Invariant::MinoritiesStopServing);

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::invariants::per_node::PerNode;
-use crate::invariants::{Invariant, InvariantCheck, Report, EventContext};
+use crate::invariants::{EventContext, Invariant, InvariantCheck, Report};
 use crate::network::NodeNo;
 use crate::world::observe::{Fault, RecordPayload};
-use sim_node::effect::notice::{Notice, AdminCommand};
+use sim_node::effect::notice::{AdminCommand, Notice};
 use sim_store::id::NodeIx;
 use sim_store::rules::Rule;
 use sim_store::time::{Span, Time};
@@ -72,7 +72,8 @@ impl InvariantCheck for Membership {
                         self.meet_sender_ids.extend(ctx.view.node(node).name());
                     } else {
                         let version = ctx.view.node(node).settings().version;
-                        *self.is_handling_meet.of(node) = version.has(Rule::MeetingsIntroduceOthers);
+                        *self.is_handling_meet.of(node) =
+                            version.has(Rule::MeetingsIntroduceOthers);
                     }
                 }
                 Notice::Forgotten(name) => match self.handshakes.remove(&name) {
@@ -125,7 +126,8 @@ impl Membership {
             None => {
                 self.check_blacklist(ctx, report, node, until);
                 let is_member = self.clusters.unite(me, name);
-                let is_handling_meet = *self.is_handling_meet.of(node) && !self.meet_senders.is_empty();
+                let is_handling_meet =
+                    *self.is_handling_meet.of(node) && !self.meet_senders.is_empty();
                 (!is_member && !is_handling_meet).then_some("foreign-node-gossiped")
             }
         };
@@ -218,7 +220,10 @@ mod tests {
             // Node 5 has another name when it is told to meet node 1, and gets a third one at once.
             let old_id = mock.rename(5);
             if was_commanded {
-                mock.emit_batch(5, [Notice::Ordered(AdminCommand::Meet), Notice::Stranger(TEMPORARY)]);
+                mock.emit_batch(
+                    5,
+                    [Notice::Ordered(AdminCommand::Meet), Notice::Stranger(TEMPORARY)],
+                );
             }
             mock.emit(5, Notice::Myself(STRANGER));
             mock.emit(1, Notice::Stranger(TEMPORARY));
@@ -230,13 +235,15 @@ mod tests {
     #[test]
     fn a_forgotten_node_of_valkey_introduces_itself_again() {
         let other = NodeIx(5);
-        for (version, expected) in
-            [("6.2.3", Some("handshake-without-meet")), ("valkey-9.1", None)]
+        for (version, expected) in [("6.2.3", Some("handshake-without-meet")), ("valkey-9.1", None)]
         {
             let mut mock = MockCluster::new();
             let config = Config::of(Version::named(version).unwrap());
             mock.emit(5, Notice::Settings(Settings::from(&config)));
-            mock.emit_batch(0, [Notice::Ordered(AdminCommand::Forget(other)), Notice::Forgotten(other)]);
+            mock.emit_batch(
+                0,
+                [Notice::Ordered(AdminCommand::Forget(other)), Notice::Forgotten(other)],
+            );
             mock.advance(Span::secs(61));
             mock.emit(0, Notice::Stranger(TEMPORARY));
             mock.emit_batch(0, [Notice::Forgotten(TEMPORARY), Notice::Known(other)]);
@@ -249,7 +256,10 @@ mod tests {
         let (other, reason) = (NodeIx(5), "blacklist-lost-in-restart");
         for (lives_for, expected) in [(Span::ZERO, None), (Span::millis(1), Some(reason))] {
             let mut mock = MockCluster::new();
-            mock.emit_batch(0, [Notice::Ordered(AdminCommand::Forget(other)), Notice::Forgotten(other)]);
+            mock.emit_batch(
+                0,
+                [Notice::Ordered(AdminCommand::Forget(other)), Notice::Forgotten(other)],
+            );
             mock.advance(lives_for);
             mock.exit_process(0);
             mock.advance(Span::secs(1));
@@ -268,7 +278,10 @@ mod tests {
             (30, Some(restart), Some("blacklist-lost-in-restart")),
         ] {
             let mut mock = MockCluster::new();
-            mock.emit_batch(0, [Notice::Ordered(AdminCommand::Forget(other)), Notice::Forgotten(other)]);
+            mock.emit_batch(
+                0,
+                [Notice::Ordered(AdminCommand::Forget(other)), Notice::Forgotten(other)],
+            );
             mock.advance(Span::secs(after));
             if let Some(then) = then {
                 then(&mut mock);

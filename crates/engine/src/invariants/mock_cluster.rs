@@ -2,15 +2,17 @@
 
 use crate::invariants::data_lineage::DataLineage;
 use crate::invariants::electorate::Electorate;
-use crate::invariants::trigger::NoticeTrigger;
 use crate::invariants::fault_state::FaultState;
-use crate::invariants::{Invariant, InvariantCheck, InvariantChecker, Report, EventContext};
+use crate::invariants::trigger::NoticeTrigger;
+use crate::invariants::{EventContext, Invariant, InvariantCheck, InvariantChecker, Report};
 use crate::network::NodeNo;
 use crate::world::observe::{Observer as _, Record, RecordPayload};
 use crate::world::{Fault, Setup, View, World};
 use sim_node::config::{Config, Mode};
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, FailEvidence, PromotionBasis, NodeRole, AdminCommand, Settings};
+use sim_node::effect::notice::{
+    AdminCommand, Coverage, FailEvidence, NodeRole, PromotionBasis, Settings,
+};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::{Ids, NodeId, NodeIx};
 use sim_store::rng::Seed;
@@ -59,7 +61,8 @@ impl MockCluster {
             assert_eq!(ids.intern(id), NodeIx(node));
         }
         let world: World = World::new(Setup::cluster(Seed(1), MASTERS as u16, 1, &config()));
-        let mut mock = MockCluster { checker: InvariantChecker::new(&world), ids, now: Time::ZERO, events: 0 };
+        let mut mock =
+            MockCluster { checker: InvariantChecker::new(&world), ids, now: Time::ZERO, events: 0 };
         for node in 0..NODES {
             mock.boot(node);
         }
@@ -224,7 +227,8 @@ impl MockCluster {
     /// Tells one check alone what a node says.
     pub(super) fn feed_check(&mut self, check: &mut dyn InvariantCheck, node: u32, notice: Notice) {
         let record = self.make_record(RecordPayload::Notice { node: NodeNo(node), notice });
-        let InvariantChecker { view, fault_state, electorate, lineage, slot_commands, .. } = &self.checker;
+        let InvariantChecker { view, fault_state, electorate, lineage, slot_commands, .. } =
+            &self.checker;
         let ctx = EventContext {
             record: &record,
             view,
@@ -283,7 +287,11 @@ impl MockCluster {
 
     /// What was found.
     pub(super) fn violations(&self) -> Vec<(Invariant, &'static str)> {
-        self.checker.report.violations().map(|violation| (violation.invariant, violation.id())).collect()
+        self.checker
+            .report
+            .violations()
+            .map(|violation| (violation.invariant, violation.id()))
+            .collect()
     }
 
     /// In which ways an invariant was broken.

@@ -8,45 +8,45 @@
 //! taken it in, and keeps what it needs to know of the past by itself.
 
 mod addresses;
+mod candidates;
 mod catalogue;
 mod data_lineage;
-mod slot_commands;
 mod electorate;
 mod epochs;
 mod failover;
 mod failure;
-mod trigger;
-mod candidates;
+mod fault_state;
 mod isolation;
 mod membership;
 mod messages;
+#[cfg(test)]
+mod mock_cluster;
 mod moves;
 mod mutual;
 mod per_node;
+mod quiescent;
 mod recovery;
 mod report;
-mod quiescent;
-mod split_brain;
 mod shards;
-mod fault_state;
+mod slot_commands;
 mod slots;
-#[cfg(test)]
-mod mock_cluster;
+mod split_brain;
+mod trigger;
 mod votes;
 mod writes;
 
 pub use catalogue::{Invariant, InvariantKind};
 pub use messages::{violation_id, violation_message};
-pub use report::{Violation, Report, WritesDone};
+pub use report::{Report, Violation, WritesDone};
 
 use crate::invariants::data_lineage::DataLineage;
-use crate::invariants::slot_commands::SlotCommands;
 use crate::invariants::electorate::Electorate;
-use crate::invariants::trigger::{NoticeTriggers, NoticeTrigger};
+use crate::invariants::fault_state::{DisturbanceSource, FaultState};
 use crate::invariants::quiescent::{QuiescentCluster, QuiescentSources};
-use crate::invariants::fault_state::{FaultState, DisturbanceSource};
+use crate::invariants::slot_commands::SlotCommands;
+use crate::invariants::trigger::{NoticeTrigger, NoticeTriggers};
 use crate::workload::ClientGroups;
-use crate::world::observe::{Observer, Record, Wants, RecordPayload};
+use crate::world::observe::{Observer, Record, RecordPayload, Wants};
 use crate::world::{Program, View, World};
 use sim_node::effect::Notice;
 use sim_node::wire::packet::Epoch;
@@ -314,7 +314,11 @@ impl InvariantChecker {
         let InvariantChecker { view, fault_state, slot_commands, electorate, .. } = self;
         let sides = fault_state.sides().into_iter();
         sides.map(move |side| {
-            QuiescentCluster::new(now, side, QuiescentSources { view, ids, fault_state, slot_commands, electorate })
+            QuiescentCluster::new(
+                now,
+                side,
+                QuiescentSources { view, ids, fault_state, slot_commands, electorate },
+            )
         })
     }
 

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::invariants::quiescent::QuiescentCluster;
-use crate::invariants::{ReportContext, Invariant, InvariantCheck, Report, EventContext};
+use crate::invariants::{EventContext, Invariant, InvariantCheck, Report, ReportContext};
 use crate::network::NodeNo;
 use crate::world::View;
 use crate::world::observe::{Fault, RecordPayload};
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{PromotionBasis, NodeRole, AdminCommand};
+use sim_node::effect::notice::{AdminCommand, NodeRole, PromotionBasis};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 use sim_store::rules::Rule;
@@ -86,7 +86,8 @@ fn due(ctx: &EventContext<'_>) -> Time {
 /// Whether any other node has heard that this one is a master.
 fn is_known_as_master(view: &View, node: NodeNo) -> bool {
     let Some(name) = view.node(node).name() else { return false };
-    view.nodes().any(|(other, node_view)| other != node && node_view.role_of(name) == NodeRole::Master)
+    view.nodes()
+        .any(|(other, node_view)| other != node && node_view.role_of(name) == NodeRole::Master)
 }
 
 impl InvariantCheck for AdminCommandChecks {
@@ -99,7 +100,8 @@ impl InvariantCheck for AdminCommandChecks {
             before.for_each(|ordered| ordered.due = None);
         }
         match ctx.record.what {
-            RecordPayload::Fault(Fault::Resume(_) | Fault::Heal | Fault::Mend(_)) | RecordPayload::Started { .. }
+            RecordPayload::Fault(Fault::Resume(_) | Fault::Heal | Fault::Mend(_))
+            | RecordPayload::Started { .. }
                 if ctx.record.at > Time::ZERO =>
             {
                 self.resumed = Some(ctx.record.at);
@@ -109,12 +111,16 @@ impl InvariantCheck for AdminCommandChecks {
                 self.resumed = Some(ctx.record.at);
             }
             RecordPayload::Saved { node, fsync: true, takes } => {
-                if let Some(ordered) = self.failovers.get_mut(&node).filter(|request| request.completed) {
+                if let Some(ordered) =
+                    self.failovers.get_mut(&node).filter(|request| request.completed)
+                {
                     ordered.durable_from.get_or_insert(ctx.record.at + takes);
                 }
             }
             RecordPayload::Ended { node, .. } => {
-                let is_kept = |request: &RequestedFailover| request.durable_from.is_some_and(|at| at <= ctx.record.at);
+                let is_kept = |request: &RequestedFailover| {
+                    request.durable_from.is_some_and(|at| at <= ctx.record.at)
+                };
                 if let Some(ordered) = self.failovers.get_mut(&node) {
                     ordered.may_be_undone |= ordered.completed
                         && !(is_kept(ordered) && is_known_as_master(ctx.view, node));
@@ -126,16 +132,19 @@ impl InvariantCheck for AdminCommandChecks {
                     (ordered.completed, ordered.due) = (true, None);
                     ordered.may_be_undone = has_competitor;
                     // It was elected because its master had failed, whatever it was told. So may another replica be (§8.2).
-                    if ordered.order == AdminCommand::FailOver && ctx.view.node(node).marks_failed(over)
+                    if ordered.order == AdminCommand::FailOver
+                        && ctx.view.node(node).marks_failed(over)
                     {
                         self.failovers.remove(&node);
                     }
                 }
                 // What a node was told is over when another one takes its place, also if it wins that back.
-                self.failovers.retain(|_, request| !request.completed || request.name != Some(over));
+                self.failovers
+                    .retain(|_, request| !request.completed || request.name != Some(over));
                 self.exempt_competitors(ctx, node, over, by);
                 // Of several replicas of a master that are told to take over only one can.
-                let competitors = self.failovers.values_mut().filter(|request| request.over == Some(over));
+                let competitors =
+                    self.failovers.values_mut().filter(|request| request.over == Some(over));
                 competitors.for_each(|request| request.due = None);
                 if let Some(name) = ctx.view.node(node).name() {
                     self.record_successor(over, name, by);
@@ -165,10 +174,15 @@ impl InvariantCheck for AdminCommandChecks {
             RecordPayload::Notice { node, notice: Notice::Ordered(order) } => {
                 self.ordered(ctx, node, order)
             }
-            RecordPayload::Notice { node, notice: Notice::Obeyed(AdminCommand::Reset | AdminCommand::Replicate) } => {
+            RecordPayload::Notice {
+                node,
+                notice: Notice::Obeyed(AdminCommand::Reset | AdminCommand::Replicate),
+            } => {
                 self.failovers.remove(&node);
             }
-            RecordPayload::Notice { node, notice: Notice::Obeyed(order) } => self.on_command_succeeded(ctx, node, order),
+            RecordPayload::Notice { node, notice: Notice::Obeyed(order) } => {
+                self.on_command_succeeded(ctx, node, order)
+            }
             _ => {}
         }
     }
@@ -225,18 +239,27 @@ impl AdminCommandChecks {
 
     /// A replica takes the place of a master, with slots that this one has given away. It cannot know of that if it is told not
     /// to ask the master, or if the network is cut.
-    fn take_back(&mut self, ctx: &EventContext<'_>, node: NodeNo, over: NodeIx, by: PromotionBasis) {
+    fn take_back(
+        &mut self,
+        ctx: &EventContext<'_>,
+        node: NodeNo,
+        over: NodeIx,
+        by: PromotionBasis,
+    ) {
         let order = self.failovers.get(&node).map(|request| request.order);
         let succession = match by {
             PromotionBasis::Nobody => Succession::Takeover,
-            PromotionBasis::Votes { .. } if order == Some(AdminCommand::ForceFailOver) => Succession::Force,
+            PromotionBasis::Votes { .. } if order == Some(AdminCommand::ForceFailOver) => {
+                Succession::Force
+            }
             PromotionBasis::Votes { .. } if ctx.fault_state.is_cut() => Succession::Election,
             PromotionBasis::Votes { .. } => Succession::DuringMigration,
         };
         let slots = ctx.view.node(node).slots();
         let taken = ctx.slot_commands.assigned_from(over).filter(|&(slot, to)| {
             slots.owner(slot) == Some(over)
-                && (succession != Succession::DuringMigration || ctx.slot_commands.migrates(over, to))
+                && (succession != Succession::DuringMigration
+                    || ctx.slot_commands.migrates(over, to))
         });
         self.taken_back.extend(taken.map(|slot| (slot, succession)));
     }
@@ -252,10 +275,14 @@ impl AdminCommandChecks {
     ) {
         let Some(successors) = self.successors.get(&from) else { return };
         let was_forced = |successor: &NodeIx| {
-            let mut requests = self.failovers.values().filter(|request| request.name == Some(*successor));
-            requests.any(|request| request.completed && request.order == AdminCommand::ForceFailOver)
+            let mut requests =
+                self.failovers.values().filter(|request| request.name == Some(*successor));
+            requests
+                .any(|request| request.completed && request.order == AdminCommand::ForceFailOver)
         };
-        let was_commanded = |successor: &NodeIx| self.failovers.values().any(|request| request.name == Some(*successor));
+        let was_commanded = |successor: &NodeIx| {
+            self.failovers.values().any(|request| request.name == Some(*successor))
+        };
         let succession = if successors.values().any(|&by| by == PromotionBasis::Nobody) {
             Succession::Takeover
         } else if successors.keys().any(was_forced) {
@@ -282,17 +309,29 @@ impl AdminCommandChecks {
                 && node_view.role_of(successor) != NodeRole::Master
         };
         node_view.settings().version.has(Rule::VotesAreNotSpaced)
-            && self.successors.get(&over).is_some_and(|successors| successors.iter().any(is_unheard))
+            && self
+                .successors
+                .get(&over)
+                .is_some_and(|successors| successors.iter().any(is_unheard))
     }
 
     /// Where masters vote for a second replica at once, that one may have asked before it could hear of the first, because the
     /// master has failed or by an order that came before, and then has the newer epoch (§8.4).
-    fn exempt_competitors(&mut self, ctx: &EventContext<'_>, node: NodeNo, over: NodeIx, by: PromotionBasis) {
+    fn exempt_competitors(
+        &mut self,
+        ctx: &EventContext<'_>,
+        node: NodeNo,
+        over: NodeIx,
+        by: PromotionBasis,
+    ) {
         let node_view = ctx.view.node(node);
-        if by != PromotionBasis::Nobody && node_view.settings().version.has(Rule::VotesAreNotSpaced) {
+        if by != PromotionBasis::Nobody && node_view.settings().version.has(Rule::VotesAreNotSpaced)
+        {
             let has_heard = |name: NodeIx| node_view.role_of(name) == NodeRole::Master;
             let others = self.failovers.iter_mut().filter(|(other, _)| **other != node);
-            for (_, ordered) in others.filter(|(_, request)| request.completed && request.over == Some(over)) {
+            for (_, ordered) in
+                others.filter(|(_, request)| request.completed && request.over == Some(over))
+            {
                 ordered.may_be_undone |= !ordered.name.is_none_or(has_heard);
             }
         }
@@ -312,7 +351,9 @@ impl AdminCommandChecks {
         let is_takeover = self.has_no_votes(master);
         if self.cancels_request(ctx, node, master) {
             self.failovers.remove(&node);
-        } else if let Some(ordered) = self.failovers.get_mut(&node).filter(|request| request.completed) {
+        } else if let Some(ordered) =
+            self.failovers.get_mut(&node).filter(|request| request.completed)
+        {
             ordered.is_lost_to_takeover |= is_takeover;
         }
     }
@@ -377,7 +418,8 @@ impl AdminCommandChecks {
         let mut next = 0;
         while let Some(last) = holders.get(next) {
             let successors = self.successors.get(last).into_iter().flat_map(BTreeMap::keys);
-            let new: Vec<NodeIx> = successors.copied().filter(|successor| !holders.contains(successor)).collect();
+            let new: Vec<NodeIx> =
+                successors.copied().filter(|successor| !holders.contains(successor)).collect();
             holders.extend(new);
             next += 1;
         }
@@ -386,10 +428,17 @@ impl AdminCommandChecks {
 
     /// Whether a master has its place by a TAKEOVER, for which no other node was asked (§8.5.1).
     fn has_no_votes(&self, name: NodeIx) -> bool {
-        self.successors.values().any(|successors| successors.get(&name) == Some(&PromotionBasis::Nobody))
+        self.successors
+            .values()
+            .any(|successors| successors.get(&name) == Some(&PromotionBasis::Nobody))
     }
 
-    fn check_moved_slots(&self, quiescent: &QuiescentCluster<'_>, cluster: &[NodeNo], report: &mut Report) {
+    fn check_moved_slots(
+        &self,
+        quiescent: &QuiescentCluster<'_>,
+        cluster: &[NodeNo],
+        report: &mut Report,
+    ) {
         let owners = quiescent.node(quiescent.consensus_node(cluster)).slots();
         if owners.runs().is_empty() {
             // These nodes were reset, and have left the cluster that the slots belong to.
@@ -436,7 +485,8 @@ impl AdminCommandChecks {
         let must_last = |request: &RequestedFailover| request.completed && !request.may_be_undone;
         for (&node, ordered) in self.failovers.iter().filter(|(_, request)| must_last(request)) {
             let node_view = quiescent.node(node);
-            let is_replaced = node_view.name().is_none_or(|name| self.successors.contains_key(&name));
+            let is_replaced =
+                node_view.name().is_none_or(|name| self.successors.contains_key(&name));
             if !node_view.is_responsive() || is_replaced || node_view.name() != ordered.name {
                 continue;
             }
@@ -448,12 +498,15 @@ impl AdminCommandChecks {
                 let has_slots = |to| master.is_some_and(|master| holders(to).contains(&master));
                 let mut owners = ordered.over.into_iter().chain(node_view.name());
                 if owners.any(|from| quiescent.slot_commands.moved_from(from).any(has_slots))
-                    || master.is_some_and(|master| self.was_superseded(quiescent.view, ordered, master))
+                    || master
+                        .is_some_and(|master| self.was_superseded(quiescent.view, ordered, master))
                 {
                     continue;
                 }
                 let has_unvoted = |name: &NodeIx| {
-                    self.unvoted.get(name).is_some_and(|&epoch| epoch == node_view.config_epoch_of(*name))
+                    self.unvoted
+                        .get(name)
+                        .is_some_and(|&epoch| epoch == node_view.config_epoch_of(*name))
                 };
                 let reason = match ordered.order {
                     AdminCommand::TakeOver => "takeover-reverted",
@@ -498,7 +551,9 @@ fn is_possible(ctx: &EventContext<'_>, node: NodeNo) -> bool {
     let knows_replica = |other| node_view.name().is_some_and(|name| view.node(other).knows(name));
     let can_vote = |master| {
         view.named(master).is_some_and(|other| {
-            view.node(other).is_responsive() && fault_state.can_talk(node, other) && knows_replica(other)
+            view.node(other).is_responsive()
+                && fault_state.can_talk(node, other)
+                && knows_replica(other)
         })
     };
     // For some voters a slot of its master belongs to another node already, and they refuse their votes (§8.4.6). That ends

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::invariants::quiescent::QuiescentCluster;
-use crate::invariants::{Invariant, InvariantCheck, Report, EventContext};
+use crate::invariants::{EventContext, Invariant, InvariantCheck, Report};
 use crate::network::NodeNo;
 use crate::world::observe::{Fault, RecordPayload};
 use sim_node::effect::Notice;
@@ -43,10 +43,13 @@ impl InvariantCheck for MutualMembership {
         for (size, (node, node_view)) in all {
             for other in node_view.known() {
                 let Some(peer_view) = quiescent.responsive_view(other) else { continue };
-                let Some((name, peer)) = node_view.name().zip(quiescent.view.named(other)) else { continue };
+                let Some((name, peer)) = node_view.name().zip(quiescent.view.named(other)) else {
+                    continue;
+                };
                 let forget_propagates = peer_view.settings().version.has(Rule::ForgetTravels);
                 let mut forgets = self.forgotten.keys();
-                if forgets.any(|&(by, target)| target == name && (forget_propagates || by == peer)) {
+                if forgets.any(|&(by, target)| target == name && (forget_propagates || by == peer))
+                {
                     continue;
                 }
                 // Their meeting was broken off, and no node is there to tell one of them the new address of the other (§3.8).
@@ -57,7 +60,12 @@ impl InvariantCheck for MutualMembership {
                 report.checked(Invariant::MembershipIsMutual);
                 if !peer_view.knows(name) {
                     let reason = "one-sided-membership";
-                    quiescent.report_missed(report, Invariant::MembershipIsMutual, reason, vec![peer, node]);
+                    quiescent.report_missed(
+                        report,
+                        Invariant::MembershipIsMutual,
+                        reason,
+                        vec![peer, node],
+                    );
                 }
             }
         }
@@ -65,7 +73,12 @@ impl InvariantCheck for MutualMembership {
             self.check_forgotten_nodes(quiescent, cluster, report);
             if cluster.iter().any(|&node| quiescent.has_stale_addresses(node)) {
                 let reason = "addresses-changed-together";
-                report.add_missed_deadline(Invariant::MembershipIsMutual, reason, quiescent.at, cluster.clone());
+                report.add_missed_deadline(
+                    Invariant::MembershipIsMutual,
+                    reason,
+                    quiescent.at,
+                    cluster.clone(),
+                );
             }
         }
     }
@@ -83,13 +96,17 @@ impl MutualMembership {
         forgotten_ids.sort_unstable();
         forgotten_ids.dedup();
         for name in forgotten_ids {
-            let others = || quiescent.members(cluster).filter(|(_, node_view)| node_view.name() != Some(name));
+            let others = || {
+                quiescent.members(cluster).filter(|(_, node_view)| node_view.name() != Some(name))
+            };
             let were_commanded = |(node, _)| self.forgotten.get(&(node, name)) == Some(&false);
             // A node that was taken out of the cluster still hears its gossip.
             let still_gossips = |other: NodeIx| {
                 let number = quiescent.view.named(other).filter(|_| other != name);
                 number.is_some_and(|number| !self.forgotten.contains_key(&(number, name)))
-                    && quiescent.responsive_view(other).is_some_and(|peer_view| peer_view.knows(name))
+                    && quiescent
+                        .responsive_view(other)
+                        .is_some_and(|peer_view| peer_view.knows(name))
             };
             if others().next().is_none()
                 || !others().all(were_commanded)
@@ -149,10 +166,9 @@ mod tests {
 
     #[test]
     fn node_forgotten_by_all_stays_out() {
-        for (forgets, expected) in [
-            (&[0, 1, 2, 3, 4][..], &["forgotten-node-returned"][..]),
-            (&[0, 1, 2, 3], &[]),
-        ] {
+        for (forgets, expected) in
+            [(&[0, 1, 2, 3, 4][..], &["forgotten-node-returned"][..]), (&[0, 1, 2, 3], &[])]
+        {
             let mut mock = MockCluster::new();
             mock.kill(5);
             for &node in forgets {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::invariants::slot_commands::SlotCommands;
 use crate::invariants::electorate::Electorate;
 use crate::invariants::fault_state::FaultState;
+use crate::invariants::slot_commands::SlotCommands;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::world::View;
@@ -49,9 +49,15 @@ pub(super) struct QuiescentSources<'a> {
 }
 
 impl<'a> QuiescentCluster<'a> {
-    pub(super) fn new(at: Time, side: Vec<NodeNo>, sources: QuiescentSources<'a>) -> QuiescentCluster<'a> {
+    pub(super) fn new(
+        at: Time,
+        side: Vec<NodeNo>,
+        sources: QuiescentSources<'a>,
+    ) -> QuiescentCluster<'a> {
         let QuiescentSources { view, ids, fault_state, slot_commands, electorate } = sources;
-        let responsive_view = || view.nodes().filter(|(_, node_view)| node_view.is_responsive()).map(|(node, _)| node);
+        let responsive_view = || {
+            view.nodes().filter(|(_, node_view)| node_view.is_responsive()).map(|(node, _)| node)
+        };
         let mut responsive: BTreeSet<NodeNo> = responsive_view().collect();
         let (mut own_side, mut partly_cut_off) = (None, BTreeSet::new());
         if fault_state.is_cut() {
@@ -127,7 +133,8 @@ impl<'a> QuiescentCluster<'a> {
 
     /// Whether a node owns slots by what the members of this node's cluster believe.
     pub(crate) fn owns_slots(&self, node: NodeNo, owner: NodeIx) -> bool {
-        let owns = |node_view: &NodeView| node_view.slots().runs().iter().any(|run| run.owner == owner);
+        let owns =
+            |node_view: &NodeView| node_view.slots().runs().iter().any(|run| run.owner == owner);
         let containing = self.clusters.iter().filter(|cluster| cluster.contains(&node));
         containing.flat_map(|cluster| self.members(cluster)).any(|(_, node_view)| owns(node_view))
     }
@@ -135,7 +142,8 @@ impl<'a> QuiescentCluster<'a> {
     /// Whether each of two masters takes a slot for that of the other one.
     pub(crate) fn is_mutually_disowned(&self, slot: Slot, one: NodeIx, other: NodeIx) -> bool {
         let gives = |from, to| {
-            self.responsive_view(from).is_some_and(|node_view: &NodeView| node_view.slots().owner(slot) == Some(to))
+            self.responsive_view(from)
+                .is_some_and(|node_view: &NodeView| node_view.slots().owner(slot) == Some(to))
         };
         gives(one, other) && gives(other, one)
     }

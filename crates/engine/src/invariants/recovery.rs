@@ -31,8 +31,13 @@ impl InvariantCheck for Recovery {
 
 /// What two nodes disagree about, but for slots that are being moved. Only its owner tells of a slot (§5.8), so a node does
 /// not hear of those of dead masters if it is new, or was away when they got them.
-fn differences(quiescent: &QuiescentCluster<'_>, one: &NodeView, other: &NodeView) -> Vec<OwnerDifference> {
-    let lives = |owner: Option<NodeIx>| owner.is_some_and(|name| quiescent.responsive_view(name).is_some());
+fn differences(
+    quiescent: &QuiescentCluster<'_>,
+    one: &NodeView,
+    other: &NodeView,
+) -> Vec<OwnerDifference> {
+    let lives =
+        |owner: Option<NodeIx>| owner.is_some_and(|name| quiescent.responsive_view(name).is_some());
     // One knows that a dead master has a slot, and the other one has never heard of it. Of the slots that a master imports, only the
     // first one comes with a new epoch (§9.9).
     let is_unannounced = |one: &NodeView, other: &NodeView, run: &OwnerDifference, owners| {
@@ -62,7 +67,8 @@ fn nodes_come_to_agree(quiescent: &QuiescentCluster<'_>, cluster: &[NodeNo], rep
     }
     report.checked(Invariant::NodesComeToAgree);
     let consensus = quiescent.node(quiescent.consensus_node(cluster));
-    let checked = quiescent.members(cluster).filter(|&(node, _)| !quiescent.is_partly_cut_off(node));
+    let checked =
+        quiescent.members(cluster).filter(|&(node, _)| !quiescent.is_partly_cut_off(node));
     let differing = checked.filter_map(|(node, node_view)| {
         let differences = differences(quiescent, consensus, node_view);
         (!differences.is_empty()).then_some((node, node_view, differences))
@@ -72,7 +78,8 @@ fn nodes_come_to_agree(quiescent: &QuiescentCluster<'_>, cluster: &[NodeNo], rep
         return disagree_on_roles(quiescent, cluster, report);
     }
     let nodes = differing.iter().map(|&(node, ..)| node).collect();
-    let masters_agree = differing.iter().all(|(_, node_view, _)| node_view.role() != NodeRole::Master);
+    let masters_agree =
+        differing.iter().all(|(_, node_view, _)| node_view.role() != NodeRole::Master);
     let runs = || differing.iter().flat_map(|(.., differences)| differences);
     let lacks_owner = runs().any(|run| run.owner.0.is_none() || run.owner.1.is_none());
     let mut slots = runs().flat_map(|run| run.first.up_to(run.last));
@@ -100,12 +107,16 @@ fn disagree_on_roles(quiescent: &QuiescentCluster<'_>, cluster: &[NodeNo], repor
     for (node, node_view) in quiescent.members(cluster) {
         let Some(name) = node_view.name() else { continue };
         let (role, config_epoch) = (node_view.role(), node_view.config_epoch());
-        for (other, peer_view) in quiescent.members(cluster).filter(|(_, peer_view)| peer_view.knows(name)) {
+        for (other, peer_view) in
+            quiescent.members(cluster).filter(|(_, peer_view)| peer_view.knows(name))
+        {
             let reason = match (role, peer_view.role_of(name)) {
                 (NodeRole::Master, NodeRole::Master) => {
                     // An epoch says which master a slot belongs to (§5.8.3). Without slots it says nothing: with the first one
                     // that it imports, a master takes a new epoch (§9.9).
-                    if peer_view.config_epoch_of(name) == config_epoch || !node_view.owns_slots(name) {
+                    if peer_view.config_epoch_of(name) == config_epoch
+                        || !node_view.owns_slots(name)
+                    {
                         continue;
                     }
                     "stale-config-epoch"
@@ -148,7 +159,8 @@ fn clusters_come_back(quiescent: &QuiescentCluster<'_>, cluster: &[NodeNo], repo
             continue;
         }
         let failing = |&&name: &&NodeIx| node_view.marks_failed(name) || node_view.suspects(name);
-        let mut lost = node_view.slots().runs().iter().filter(|run| failing(&&run.owner)).peekable();
+        let mut lost =
+            node_view.slots().runs().iter().filter(|run| failing(&&run.owner)).peekable();
         // A replica cannot forget its master (§9.17). Of a dead one that was taken out of the cluster no other node tells it more.
         if let NodeRole::Replica(Some(master)) = node_view.role()
             && quiescent.fault_state.is_forgotten(master)
@@ -160,8 +172,11 @@ fn clusters_come_back(quiescent: &QuiescentCluster<'_>, cluster: &[NodeNo], repo
         }
         // A dead node was given slots, and not all have been told.
         if lost.peek().is_some()
-            && lost
-                .all(|run| run.first.up_to(run.last).all(|slot| quiescent.slot_commands.is_partly_assigned(slot)))
+            && lost.all(|run| {
+                run.first
+                    .up_to(run.last)
+                    .all(|slot| quiescent.slot_commands.is_partly_assigned(slot))
+            })
         {
             continue;
         }
@@ -182,33 +197,48 @@ fn covers_all<T: Copy + Eq>(owners: &Owners<T>) -> bool {
 /// Whether each slot is that of a master that answers, as that says itself.
 fn served(quiescent: &QuiescentCluster<'_>, cluster: &[NodeNo]) -> bool {
     let mut owners: Owners<NodeIx> = Owners::new();
-    for (_, node_view) in quiescent.members(cluster).filter(|(_, node_view)| node_view.role() == NodeRole::Master) {
-        for run in node_view.slots().runs().iter().filter(|run| Some(run.owner) == node_view.name()) {
+    for (_, node_view) in
+        quiescent.members(cluster).filter(|(_, node_view)| node_view.role() == NodeRole::Master)
+    {
+        for run in node_view.slots().runs().iter().filter(|run| Some(run.owner) == node_view.name())
+        {
             owners.assign(run.first, run.last, Some(run.owner));
         }
     }
     covers_all(&owners)
 }
 
-fn epochs_come_to_differ(quiescent: &QuiescentCluster<'_>, cluster: &[NodeNo], report: &mut Report) {
-    let masters = quiescent.members(cluster).filter(|(_, node_view)| node_view.role() == NodeRole::Master);
+fn epochs_come_to_differ(
+    quiescent: &QuiescentCluster<'_>,
+    cluster: &[NodeNo],
+    report: &mut Report,
+) {
+    let masters =
+        quiescent.members(cluster).filter(|(_, node_view)| node_view.role() == NodeRole::Master);
     // As a replica a node has told the epoch of its master. Its own one is smaller, and others do not learn that before it owns slots
     // (§2.8.3). So neither of two such nodes notices that they have the same.
     let is_unnoticed = |one: NodeNo, other: NodeNo| {
         let (one, other) = (quiescent.node(one), quiescent.node(other));
-        let owns_slots = |node_view: &NodeView| node_view.name().is_some_and(|name| node_view.owns_slots(name));
+        let owns_slots =
+            |node_view: &NodeView| node_view.name().is_some_and(|name| node_view.owns_slots(name));
         let misses = |one: &NodeView, other: &NodeView| {
             other.name().is_some_and(|name| one.config_epoch_of(name) > other.config_epoch())
         };
         !owns_slots(one) && !owns_slots(other) && (misses(one, other) || misses(other, one))
     };
-    let mut epochs: Vec<_> = masters.map(|(node, node_view)| (node_view.config_epoch(), node)).collect();
+    let mut epochs: Vec<_> =
+        masters.map(|(node, node_view)| (node_view.config_epoch(), node)).collect();
     epochs.sort_unstable();
     for pair in epochs.windows(2) {
         report.checked(Invariant::EpochsComeToDiffer);
         if pair[0].0 == pair[1].0 && !is_unnoticed(pair[0].1, pair[1].1) {
             let nodes = vec![pair[0].1, pair[1].1];
-            quiescent.report_missed(report, Invariant::EpochsComeToDiffer, "epoch-collision", nodes);
+            quiescent.report_missed(
+                report,
+                Invariant::EpochsComeToDiffer,
+                "epoch-collision",
+                nodes,
+            );
         }
     }
 }
@@ -216,7 +246,9 @@ fn epochs_come_to_differ(quiescent: &QuiescentCluster<'_>, cluster: &[NodeNo], r
 fn fail_is_cleared(quiescent: &QuiescentCluster<'_>, cluster: &[NodeNo], report: &mut Report) {
     for (node, node_view) in quiescent.members(cluster) {
         let Some(name) = node_view.name() else { continue };
-        for (other, peer_view) in quiescent.members(cluster).filter(|(_, peer_view)| peer_view.knows(name)) {
+        for (other, peer_view) in
+            quiescent.members(cluster).filter(|(_, peer_view)| peer_view.knows(name))
+        {
             report.checked(Invariant::FailIsCleared);
             let reason = match node_view.role() {
                 _ if peer_view.suspects(name) => "live-node-in-pfail",
@@ -235,7 +267,7 @@ mod tests {
     use crate::invariants::mock_cluster::{MockCluster, moved, slot_range, state};
     use crate::world::Fault;
     use sim_node::effect::Notice;
-    use sim_node::effect::notice::{FailEvidence, PromotionBasis, AdminCommand, Suspicion};
+    use sim_node::effect::notice::{AdminCommand, FailEvidence, PromotionBasis, Suspicion};
     use sim_node::wire::packet::Epoch;
     use sim_store::time::Span;
 
@@ -280,10 +312,7 @@ mod tests {
     fn two_masters_may_assign_a_slot_to_each_other() {
         let (first, slots) = (slot_range(0).0, [0, 1].map(NodeIx));
         let given = |to| Notice::Slots { first, last: first, from: None, to: Some(slots[to]) };
-        for (own, expected) in [
-            (0, "slots-disowned"),
-            (1, "owner-differs"),
-        ] {
+        for (own, expected) in [(0, "slots-disowned"), (1, "owner-differs")] {
             // For master 0 the slot is that of master 1. Master 1 takes it for its own, or for that of master 0.
             let mut mock = MockCluster::new();
             mock.emit(0, given(1));
@@ -319,7 +348,9 @@ mod tests {
         let assign = AdminCommand::GiveSlot(slot, NodeIx(2));
         let reason = "down-owner-failing";
         let import = AdminCommand::Import(slot);
-        for (order, expected) in [(Some(assign), &[][..]), (Some(import), &[reason]), (None, &[reason])] {
+        for (order, expected) in
+            [(Some(assign), &[][..]), (Some(import), &[reason]), (None, &[reason])]
+        {
             let mut mock = MockCluster::new();
             mock.exit_process(2);
             mock.promote(5, 2, PromotionBasis::Nobody);
@@ -424,7 +455,11 @@ mod tests {
         let mut mock = MockCluster::new();
         mock.kill(1);
         mock.emit_all(state(false));
-        assert_eq!(mock.final_violations(comes_back), NOTHING, "a third of the slots is not served");
+        assert_eq!(
+            mock.final_violations(comes_back),
+            NOTHING,
+            "a third of the slots is not served"
+        );
     }
 
     #[test]

@@ -6,12 +6,12 @@ use smallvec::SmallVec;
 
 use crate::invariants::per_node::PerNode;
 use crate::invariants::quiescent::QuiescentCluster;
-use crate::invariants::{Invariant, InvariantCheck, Report, EventContext};
+use crate::invariants::{EventContext, Invariant, InvariantCheck, Report};
 use crate::network::NodeNo;
 use crate::world::observe::{Fault, RecordPayload};
 use crate::world::view::NodeView;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{NodeRole, AdminCommand};
+use sim_node::effect::notice::{AdminCommand, NodeRole};
 use sim_store::id::NodeIx;
 use sim_store::time::{Span, Time};
 
@@ -79,8 +79,9 @@ impl InvariantCheck for Shards {
             // Those that followed it when it was a master before may not have been heard since.
             Notice::Role { of, role: NodeRole::Master } => {
                 let node_view = ctx.view.node(node);
-                let is_followed =
-                    node_view.known().any(|other| node_view.role_of(other) == NodeRole::Replica(Some(of)));
+                let is_followed = node_view
+                    .known()
+                    .any(|other| node_view.role_of(other) == NodeRole::Replica(Some(of)));
                 self.followed.extend(is_followed.then_some((node, of)));
             }
             Notice::AllTold => {
@@ -94,11 +95,18 @@ impl InvariantCheck for Shards {
     }
 
     fn check_quiescent(&self, quiescent: &QuiescentCluster<'_>, report: &mut Report) {
-        for (node, node_view) in quiescent.clusters.iter().flat_map(|cluster| quiescent.members(cluster)) {
+        for (node, node_view) in
+            quiescent.clusters.iter().flat_map(|cluster| quiescent.members(cluster))
+        {
             if let NodeRole::Replica(master) = node_view.role() {
                 report.checked(Invariant::ReplicasFollowMasters);
                 if let Some(reason) = self.wrong_master_reason(quiescent, node, node_view, master) {
-                    quiescent.report_missed(report, Invariant::ReplicasFollowMasters, reason, vec![node]);
+                    quiescent.report_missed(
+                        report,
+                        Invariant::ReplicasFollowMasters,
+                        reason,
+                        vec![node],
+                    );
                 }
             }
             self.old_masters_become_replicas(quiescent, node, node_view, report);
@@ -114,7 +122,9 @@ impl Shards {
         match notice {
             Notice::Slots { from: Some(owner), .. } => {
                 let node_view = ctx.view.node(node);
-                if node_view.role() == NodeRole::Replica(Some(owner)) && !owns_slots(node_view, owner) {
+                if node_view.role() == NodeRole::Replica(Some(owner))
+                    && !owns_slots(node_view, owner)
+                {
                     self.master_lost_slots.insert(node, owner);
                 }
             }
@@ -131,8 +141,10 @@ impl Shards {
                 if let AdminCommand::Replicate | AdminCommand::Reset = order {
                     self.master_lost_slots.remove(&node);
                 }
-                if let AdminCommand::Replicate | AdminCommand::Reset | AdminCommand::ChangeSlots | AdminCommand::GiveSlot(..) =
-                    order
+                if let AdminCommand::Replicate
+                | AdminCommand::Reset
+                | AdminCommand::ChangeSlots
+                | AdminCommand::GiveSlot(..) = order
                 {
                     self.clear_replaced(ctx, node);
                 }
@@ -153,7 +165,8 @@ impl Shards {
             };
         };
         // It is still so after a restart.
-        let was_commanded = ctx.trigger.is_start && self.commanded_master.get(&node).copied() == master;
+        let was_commanded =
+            ctx.trigger.is_start && self.commanded_master.get(&node).copied() == master;
         remember(&mut self.commanded_master, by_command && !answers || was_commanded);
         let is_own_old_id = master.is_some_and(|master| self.names.get(&master) == Some(&node));
         remember(&mut self.follows_old_id, !by_command && is_own_old_id && !ctx.trigger.is_start);
@@ -175,17 +188,15 @@ impl Shards {
         master: Option<NodeIx>,
     ) -> Option<&'static str> {
         let Some(name) = master else { return Some("master-unknown") };
-        let has_lost_slots =
-            self.master_lost_slots.get(&node) == Some(&name) && node_view.settings().allow_replica_migration;
+        let has_lost_slots = self.master_lost_slots.get(&node) == Some(&name)
+            && node_view.settings().allow_replica_migration;
         match quiescent.responsive_view(name) {
             Some(peer_view) if peer_view.role() != NodeRole::Master => Some("follows-replica"),
             Some(peer_view) if has_lost_slots && !owns_slots(peer_view, name) => {
                 Some("follows-empty-master")
             }
             Some(_) => None,
-            None if self.follows_old_id.get(&node) == Some(&name) => {
-                Some("follows-own-old-id")
-            }
+            None if self.follows_old_id.get(&node) == Some(&name) => Some("follows-own-old-id"),
             None if self.commanded_master.get(&node) == Some(&name) => None,
             // Where the whole shard is down there is no master to follow. A new node does not hear what a dead one owns.
             None if quiescent.owns_slots(node, name) => None,
@@ -200,14 +211,20 @@ impl Shards {
         node_view: &NodeView,
         report: &mut Report,
     ) {
-        let Some((name, &successor)) = node_view.name().and_then(|name| self.replaced.get_key_value(&name))
+        let Some((name, &successor)) =
+            node_view.name().and_then(|name| self.replaced.get_key_value(&name))
         else {
             return;
         };
         report.checked(Invariant::OldMastersBecomeReplicas);
         if node_view.role() == NodeRole::Master && !owns_slots(node_view, *name) {
             let reason = "stays-empty-master";
-            quiescent.report_missed(report, Invariant::OldMastersBecomeReplicas, reason, vec![node, successor]);
+            quiescent.report_missed(
+                report,
+                Invariant::OldMastersBecomeReplicas,
+                reason,
+                vec![node, successor],
+            );
         }
     }
 }
@@ -215,7 +232,12 @@ impl Shards {
 impl Shards {
     /// A master without working replicas gets one of those that have most, if these can spare one (§8.7). One
     /// that never had any is left alone, unless it was a replica itself.
-    fn orphans_get_replicas(&self, quiescent: &QuiescentCluster<'_>, cluster: &[NodeNo], report: &mut Report) {
+    fn orphans_get_replicas(
+        &self,
+        quiescent: &QuiescentCluster<'_>,
+        cluster: &[NodeNo],
+        report: &mut Report,
+    ) {
         let mut working: BTreeMap<NodeIx, Vec<NodeNo>> = BTreeMap::new();
         for (node, node_view) in quiescent.members(cluster) {
             if let NodeRole::Replica(Some(master)) = node_view.role() {
@@ -234,7 +256,9 @@ impl Shards {
         let known = quiescent.node(*spare);
         let follows =
             |name: NodeIx, master: NodeIx| known.role_of(name) == NodeRole::Replica(Some(master));
-        for (node, node_view) in quiescent.members(cluster).filter(|(_, node_view)| node_view.role() == NodeRole::Master) {
+        for (node, node_view) in
+            quiescent.members(cluster).filter(|(_, node_view)| node_view.role() == NodeRole::Master)
+        {
             let Some(name) = node_view.name() else { continue };
             if working.contains_key(&name)
                 || !self.is_migration_target(quiescent, *spare, (node, name))
@@ -258,9 +282,7 @@ impl Shards {
                 Some(first) if quiescent.responsive_view(first).is_none() => {
                     "migration-candidate-dead"
                 }
-                Some(first) if !knows_target(first) => {
-                    "migration-candidate-unaware"
-                }
+                Some(first) if !knows_target(first) => "migration-candidate-unaware",
                 _ => "no-replica-migrates",
             };
             quiescent.report_missed(report, Invariant::OrphansGetReplicas, reason, vec![node]);
@@ -285,25 +307,34 @@ impl Shards {
 impl Shards {
     /// A node has heard that another one is a replica, or has become one itself: nodes must not follow each other in a
     /// circle, neither by what they say of themselves nor for the node that has heard it (§5.6.4).
-    fn check_no_cycle(&mut self, ctx: &EventContext<'_>, report: &mut Report, node: NodeNo, of: NodeIx) {
+    fn check_no_cycle(
+        &mut self,
+        ctx: &EventContext<'_>,
+        report: &mut Report,
+        node: NodeNo,
+        of: NodeIx,
+    ) {
         report.checked(Invariant::ReplicasFollowMasters);
         let view = ctx.view;
         // A dead node follows no other one.
         let own_role = |name| {
-            let node_view = view.named(name).map(|node| view.node(node)).filter(|node_view| node_view.is_running());
+            let node_view = view
+                .named(name)
+                .map(|node| view.node(node))
+                .filter(|node_view| node_view.is_running());
             node_view.map_or(NodeRole::Unknown, NodeView::role)
         };
         let reason = if view.node(node).name() == Some(of) && is_in_cycle(of, own_role) {
             "replication-cycle"
         } else if !is_in_cycle(of, |name| view.node(node).role_of(name)) {
             return;
-        } else if own_role(of) == NodeRole::Master && *self.reads_until.of(node) <= ctx.record.at
-        {
+        } else if own_role(of) == NodeRole::Master && *self.reads_until.of(node) <= ctx.record.at {
             self.reported.insert(node, of);
             "master-seen-in-cycle"
         } else {
             // The old master was heard first, and the news of the new one is under way.
-            let due = ctx.record.at + view.node(node).node_timeout().span().half() + PROPAGATION_SLACK;
+            let due =
+                ctx.record.at + view.node(node).node_timeout().span().half() + PROPAGATION_SLACK;
             self.cycles.entry((node, of)).or_insert(due);
             self.due = self.cycles.values().min().copied();
             return;
@@ -358,7 +389,8 @@ fn can_reach_master(ctx: &EventContext<'_>, node: NodeNo, of: NodeIx) -> bool {
     let both = [Some(of), followed].into_iter().flatten().filter_map(|name| view.named(name));
     let mut masters = both.filter(|&other| view.node(other).role() == NodeRole::Master);
     masters.all(|master| {
-        master == node || view.node(master).is_responsive() && ctx.fault_state.can_talk(node, master)
+        master == node
+            || view.node(master).is_responsive() && ctx.fault_state.can_talk(node, master)
     })
 }
 
@@ -409,7 +441,11 @@ mod tests {
     fn replica_follows_new_slot_owner() {
         let reason = "follows-empty-master";
         assert_eq!(after_slot_loss(0).final_violations(FOLLOW), [reason]);
-        assert_eq!(after_slot_loss(1).final_violations(FOLLOW), NOTHING, "its master has a slot left");
+        assert_eq!(
+            after_slot_loss(1).final_violations(FOLLOW),
+            NOTHING,
+            "its master has a slot left"
+        );
         let mut mock = after_slot_loss(0);
         mock.order(3, AdminCommand::Replicate);
         assert_eq!(mock.final_violations(FOLLOW), NOTHING, "somebody wants it so");

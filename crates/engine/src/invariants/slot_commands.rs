@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::invariants::trigger::NoticeTrigger;
 use crate::invariants::per_node::PerNode;
+use crate::invariants::trigger::NoticeTrigger;
 use crate::network::NodeNo;
 use crate::world::observe::{Fault, RecordPayload};
 use crate::world::view::{NodeView, View};
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{NodeRole, AdminCommand};
+use sim_node::effect::notice::{AdminCommand, NodeRole};
 use sim_store::id::NodeIx;
 use sim_store::slot::Slot;
 use sim_store::slot::owners::Owners;
@@ -75,15 +75,18 @@ impl SlotCommands {
             Notice::Ordered(AdminCommand::Import(slot) | AdminCommand::Migrate(slot)) => {
                 self.open.insert((slot, node));
             }
-            Notice::Ordered(AdminCommand::GiveSlot(slot, to)) => self.begin_assignment(slot, to, node, view),
+            Notice::Ordered(AdminCommand::GiveSlot(slot, to)) => {
+                self.begin_assignment(slot, to, node, view)
+            }
             Notice::Obeyed(order) => self.apply_command(order, node, view),
             Notice::SlotMigration { from, to, begins: true, .. } => {
                 self.migrations.insert(to, from);
             }
             // One of the two nodes says that it has failed, whatever the source may hear of the destination later.
             Notice::SlotMigration { from, to, begins: false, .. } => {
-                let is_match =
-                    |slot_move: &SlotMove| (slot_move.from, slot_move.to) == (Some(from), to) && slot_move.was_imported;
+                let is_match = |slot_move: &SlotMove| {
+                    (slot_move.from, slot_move.to) == (Some(from), to) && slot_move.was_imported
+                };
                 self.moves.retain(|_, slot_move| slot_move.is_confirmed() || !is_match(slot_move));
             }
             Notice::Slots { first, last, from, to } => {
@@ -112,7 +115,9 @@ impl SlotCommands {
         let mut before = std::mem::take(self);
         let unimported = before.moves.iter().filter(|(_, slot_move)| !slot_move.was_imported);
         before.unimported.extend(unimported.map(|(&slot, _)| slot));
-        before.destinations.extend(before.moves.iter().map(|(&slot, slot_move)| (slot, slot_move.to)));
+        before
+            .destinations
+            .extend(before.moves.iter().map(|(&slot, slot_move)| (slot, slot_move.to)));
         before.moves.retain(|_, slot_move| !slot_move.is_confirmed());
         SlotCommands { dropped: PerNode::default(), ..before }
     }
@@ -136,7 +141,9 @@ impl SlotCommands {
                 SlotMove { from: Some(from), to, was_imported: true, by_source, by_target };
             self.moves.insert(slot, slot_move);
             self.imported.insert((from, to));
-        } else if let Some(slot_move) = self.moves.get_mut(&slot).filter(|slot_move| is_known(slot_move)) {
+        } else if let Some(slot_move) =
+            self.moves.get_mut(&slot).filter(|slot_move| is_known(slot_move))
+        {
             slot_move.by_source |= reporter == Some(from);
         }
     }
@@ -153,8 +160,9 @@ impl SlotCommands {
                     slot_move.by_source |= name == slot_move.from;
                     slot_move.by_target |= name == Some(to);
                     slot_move.was_imported |= name == Some(to) && was_open;
-                    self.imported
-                        .extend(slot_move.from.filter(|_| slot_move.was_imported).map(|from| (from, to)));
+                    self.imported.extend(
+                        slot_move.from.filter(|_| slot_move.was_imported).map(|from| (from, to)),
+                    );
                 }
             }
             AdminCommand::ChangeSlots => self.moves.clear(),
@@ -188,7 +196,10 @@ impl SlotCommands {
 
     /// The moves that those confirmed that they are about.
     pub(crate) fn moved(&self) -> impl Iterator<Item = (Slot, &SlotMove)> {
-        self.moves.iter().filter(|(_, slot_move)| slot_move.is_confirmed()).map(|(&slot, slot_move)| (slot, slot_move))
+        self.moves
+            .iter()
+            .filter(|(_, slot_move)| slot_move.is_confirmed())
+            .map(|(&slot, slot_move)| (slot, slot_move))
     }
 
     /// The slots that a node was to give away, or has given away, with their new owners.
@@ -204,7 +215,10 @@ impl SlotCommands {
 
     /// Whether a slot was moved to a node last.
     pub(crate) fn is_assigned_to(&self, slot: Slot, to: NodeIx) -> bool {
-        self.moves.get(&slot).map(|slot_move| &slot_move.to).or_else(|| self.destinations.get(&slot))
+        self.moves
+            .get(&slot)
+            .map(|slot_move| &slot_move.to)
+            .or_else(|| self.destinations.get(&slot))
             == Some(&to)
     }
 
@@ -215,11 +229,14 @@ impl SlotCommands {
 
     /// Whether some nodes were told to give a slot of a master to another one, while the master or the new owner was not.
     pub(crate) fn has_unconfirmed_move_from(&self, from: NodeIx) -> bool {
-        self.moves.values().any(|slot_move| slot_move.from == Some(from) && !slot_move.is_confirmed())
+        self.moves
+            .values()
+            .any(|slot_move| slot_move.from == Some(from) && !slot_move.is_confirmed())
     }
 
     /// Whether a slot was given away by hand, and its new owner had not imported it before.
     pub(crate) fn was_not_imported(&self, slot: Slot) -> bool {
-        self.unimported.contains(&slot) || self.moves.get(&slot).is_some_and(|slot_move| !slot_move.was_imported)
+        self.unimported.contains(&slot)
+            || self.moves.get(&slot).is_some_and(|slot_move| !slot_move.was_imported)
     }
 }

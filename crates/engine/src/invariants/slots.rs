@@ -3,7 +3,7 @@
 use smallvec::SmallVec;
 
 use crate::invariants::per_node::PerNode;
-use crate::invariants::{Invariant, InvariantCheck, Report, EventContext};
+use crate::invariants::{EventContext, Invariant, InvariantCheck, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
 use crate::world::view::{NodeView, View};
@@ -117,7 +117,12 @@ fn living_owner(view: &View, (first, last): (Slot, Slot)) -> Option<NodeNo> {
     let owns = |node_view: &NodeView| {
         node_view.is_responsive()
             && node_view.role() == NodeRole::Master
-            && node_view.slots().runs().iter().filter(touches).any(|run| node_view.name() == Some(run.owner))
+            && node_view
+                .slots()
+                .runs()
+                .iter()
+                .filter(touches)
+                .any(|run| node_view.name() == Some(run.owner))
     };
     view.nodes().find_map(|(node, node_view)| owns(node_view).then_some(node))
 }
@@ -151,9 +156,7 @@ fn only_masters_own_slots(
         let reason = match change {
             SlotChange::GetsSlots => "replica-given-slots",
             // It was a replica once, and a message from that time has come late (§3.9.2).
-            SlotChange::BecomesReplica if own == Some(NodeRole::Master) => {
-                "owner-seen-as-replica"
-            }
+            SlotChange::BecomesReplica if own == Some(NodeRole::Master) => "owner-seen-as-replica",
             SlotChange::BecomesReplica => "demoted-owner-kept-slots",
         };
         report.add_violation(Invariant::OnlyMastersOwnSlots, reason, ctx.record, vec![node]);
@@ -173,9 +176,11 @@ mod tests {
         let learn = |epoch| Notice::ConfigEpoch { of, epoch: Epoch(epoch) };
         let reason = "claim-without-higher-epoch";
         // Their owner has epoch 2.
-        for (before, expected) in
-            [(learn(3), None), (learn(2), Some(reason)), (Notice::Ordered(AdminCommand::ChangeSlots), None)]
-        {
+        for (before, expected) in [
+            (learn(3), None),
+            (learn(2), Some(reason)),
+            (Notice::Ordered(AdminCommand::ChangeSlots), None),
+        ] {
             let mut mock = MockCluster::new();
             mock.emit_batch(2, [before, moved(1, Some(0))]);
             assert_eq!(mock.reasons(Invariant::NewerClaimsWin), Vec::from_iter(expected));

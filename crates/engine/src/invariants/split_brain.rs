@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::invariants::{ReportContext, InvariantCheck, Report, EventContext};
+use crate::invariants::{EventContext, InvariantCheck, Report, ReportContext};
 use crate::network::NodeNo;
 use crate::world::observe::{Fault, RecordPayload};
 use crate::world::view::{NodeView, View};
@@ -59,8 +59,9 @@ impl SplitBrainTimer {
 
 /// Whether two masters that say ok own the same slot, each in its own view.
 fn is_served_twice(view: &View) -> bool {
-    let serves =
-        |node_view: &&NodeView| node_view.is_responsive() && node_view.state_ok() && node_view.role() == NodeRole::Master;
+    let serves = |node_view: &&NodeView| {
+        node_view.is_responsive() && node_view.state_ok() && node_view.role() == NodeRole::Master
+    };
     let nodes = view.nodes().map(|(_, node_view)| node_view).filter(serves);
     let mut own: Vec<(Slot, Slot)> = nodes
         .flat_map(|node_view| {

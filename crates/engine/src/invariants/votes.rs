@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::invariants::per_node::PerNode;
-use crate::invariants::{Invariant, InvariantCheck, Report, EventContext};
+use crate::invariants::{EventContext, Invariant, InvariantCheck, Report};
 use crate::network::NodeNo;
 use crate::world::observe::RecordPayload;
-use sim_node::effect::notice::{PromotionBasis, Notice};
+use sim_node::effect::notice::{Notice, PromotionBasis};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::{GroupIx, NodeIx};
 use sim_store::rules::majority;
@@ -113,13 +113,15 @@ impl Votes {
         let epoch = last_request.epoch;
         report.checked(Invariant::ElectedByMajority);
         report.checked(Invariant::OneWinnerPerEpoch);
-        let quorum_violation = self.quorum_violation(ctx, winner, last_request, ctx.ids.group(from));
+        let quorum_violation =
+            self.quorum_violation(ctx, winner, last_request, ctx.ids.group(from));
         let first = self.winners.insert(epoch, (winner, quorum_violation.is_none()));
-        let again = first.filter(|&(first, _)| first == winner).map(|_| match last_request.has_won {
-            // The record of an election that is won is never cleared (15.11).
-            true => "won-again-without-request",
-            false => "won-twice-in-epoch",
-        });
+        let again =
+            first.filter(|&(first, _)| first == winner).map(|_| match last_request.has_won {
+                // The record of an election that is won is never cleared (15.11).
+                true => "won-again-without-request",
+                false => "won-twice-in-epoch",
+            });
         if let Some(reason) = again.or(quorum_violation) {
             report.add_violation(Invariant::ElectedByMajority, reason, ctx.record, vec![winner]);
         }
@@ -132,7 +134,12 @@ impl Votes {
                 true => "two-winners",
                 false => "two-winners-one-by-minority",
             };
-            report.add_violation(Invariant::OneWinnerPerEpoch, reason, ctx.record, vec![other_winner, winner]);
+            report.add_violation(
+                Invariant::OneWinnerPerEpoch,
+                reason,
+                ctx.record,
+                vec![other_winner, winner],
+            );
         }
         again.is_none() && quorum_violation.is_none() && other_winner.is_none()
     }
@@ -150,11 +157,13 @@ impl Votes {
         counted.dedup();
         let is_own_majority = counted.len() >= majority(ctx.view.node(winner).voters().len());
         // A master may have been replaced since it voted.
-        let is_majority =
-            |votes: &[NodeIx]| ctx.electorate.was_majority(ctx.view, winner, last_request.at, votes);
+        let is_majority = |votes: &[NodeIx]| {
+            ctx.electorate.was_majority(ctx.view, winner, last_request.at, votes)
+        };
         // A voter may have learnt of a later epoch before its vote left (§5.10).
         let is_for_this = |voter: &NodeIx| {
-            let mut votes = self.votes.range((*voter, last_request.epoch)..=(*voter, Epoch(u64::MAX)));
+            let mut votes =
+                self.votes.range((*voter, last_request.epoch)..=(*voter, Epoch(u64::MAX)));
             votes.any(|(_, &(replica, _))| replica == winner)
         };
         let current: Vec<NodeIx> = counted.iter().copied().filter(is_for_this).collect();
@@ -207,12 +216,8 @@ impl Votes {
             && ctx.view.node(winner).config_epoch_of(over) != greatest;
         let is_same = owner == over && !has_missed;
         let reason = match (by, is_same) {
-            (PromotionBasis::Nobody, true) => {
-                "takeover-not-above-master"
-            }
-            (PromotionBasis::Nobody, false) => {
-                "takeover-not-above-owner"
-            }
+            (PromotionBasis::Nobody, true) => "takeover-not-above-master",
+            (PromotionBasis::Nobody, false) => "takeover-not-above-owner",
             (PromotionBasis::Votes { .. }, true) => "winner-not-above-master",
             (PromotionBasis::Votes { .. }, false) if self.unelected.contains(&owner) => {
                 "winner-not-above-takeover"

@@ -6,13 +6,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::invariants::{ReportContext, Invariant, InvariantCheck, Report, EventContext, WritesDone};
+use crate::invariants::{
+    EventContext, Invariant, InvariantCheck, Report, ReportContext, WritesDone,
+};
 use crate::network::NodeNo;
 use crate::workload::{Cause, Event, Loss, Summary};
 use crate::world::observe::{Fault, RecordPayload};
 use crate::world::{ProcessStatus, World};
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{PromotionBasis, NodeRole, AdminCommand};
+use sim_node::effect::notice::{AdminCommand, NodeRole, PromotionBasis};
 use sim_store::id::NodeIx;
 use sim_store::time::{Span, Time};
 
@@ -130,7 +132,8 @@ impl InvariantCheck for Writes {
                     let is_present = master.is_some_and(|no| ctx.view.node(no).is_responsive());
                     // Else it was elected because its master had failed, whatever it was told.
                     let is_failed = ctx.view.node(node).marks_failed(over);
-                    let is_coordinated = self.manual_failovers.remove(&node) && is_present && !is_failed;
+                    let is_coordinated =
+                        self.manual_failovers.remove(&node) && is_present && !is_failed;
                     let is_elected = by != PromotionBasis::Nobody && is_failed;
                     self.promotions.push(Promotion {
                         at: ctx.record.at,
@@ -150,7 +153,9 @@ impl InvariantCheck for Writes {
             | RecordPayload::Fault(&(Fault::Pause(node) | Fault::Resume(node))) => {
                 match ctx.record.what {
                     RecordPayload::Started { .. } => self.starts.push((ctx.record.at, node)),
-                    RecordPayload::Fault(Fault::Resume(_)) => self.continued.push((ctx.record.at, node)),
+                    RecordPayload::Fault(Fault::Resume(_)) => {
+                        self.continued.push((ctx.record.at, node))
+                    }
                     RecordPayload::Ended { .. } | RecordPayload::Crashed { .. } => {
                         self.ends.push((ctx.record.at, node));
                     }
@@ -196,14 +201,19 @@ impl Writes {
             }
         }
         let master = match node_view.role() {
-            NodeRole::Replica(master) if node_view.is_running() && !self.removed.contains(&node) => master,
+            NodeRole::Replica(master)
+                if node_view.is_running() && !self.removed.contains(&node) =>
+            {
+                master
+            }
             _ => None,
         };
         let can_talk = |master| {
             let master = ctx.view.named(master);
             master.is_none_or(|master| ctx.fault_state.can_talk(node, master))
         };
-        let is_linked = master.is_some_and(can_talk) && node_view.is_responsive() && node_view.master_link();
+        let is_linked =
+            master.is_some_and(can_talk) && node_view.is_responsive() && node_view.master_link();
         let phase = Phase { since: ctx.record.at, master, is_linked };
         enter(self.phases.entry(node).or_default(), phase);
     }
@@ -219,7 +229,9 @@ impl Writes {
     /// itself has run ever since.
     fn was_replicated(&self, (of, by): (NodeNo, NodeIx), at: Time, until: Time) -> bool {
         let next = self.disturbances.partition_point(|&(since, _)| since <= at);
-        if !self.is_healthy(at) || self.disturbances.get(next).is_some_and(|&(next, _)| next <= at + LAG) {
+        if !self.is_healthy(at)
+            || self.disturbances.get(next).is_some_and(|&(next, _)| next <= at + LAG)
+        {
             return false;
         }
         let replicas = self.phases.iter().filter_map(|(&node, phases)| {
@@ -248,7 +260,10 @@ impl Writes {
 
     /// Whether a node had the place of a master at some time.
     fn was_successor_of(&self, node: NodeNo, master: Option<NodeIx>, at: Time) -> bool {
-        let mut earlier = self.promotions.iter().filter(|promotion| promotion.at <= at && promotion.successor == node);
+        let mut earlier = self
+            .promotions
+            .iter()
+            .filter(|promotion| promotion.at <= at && promotion.successor == node);
         earlier.any(|promotion| master == Some(promotion.replaced))
     }
 
@@ -274,7 +289,10 @@ impl Writes {
     fn was_linked(&self, node: NodeNo, master: NodeIx, (from, to): (Time, Time)) -> bool {
         let mut phases = self.phases.get(&node).into_iter().flatten();
         phases.any(|phase| {
-            phase.is_linked && phase.master == Some(master) && from <= phase.since && phase.since < to
+            phase.is_linked
+                && phase.master == Some(master)
+                && from <= phase.since
+                && phase.since < to
         })
     }
 
@@ -286,7 +304,13 @@ impl Writes {
 
     /// Whether a new master can have got a write. The master whose place it has taken may have got that from another one,
     /// together with a slot, and its replica hears of that only while they are connected. After a cut that takes time (§3.9.2).
-    fn could_have_received(&self, successor: NodeNo, over: Option<NodeNo>, loss: &Loss, taken: Time) -> bool {
+    fn could_have_received(
+        &self,
+        successor: NodeNo,
+        over: Option<NodeNo>,
+        loss: &Loss,
+        taken: Time,
+    ) -> bool {
         let Some((over, (_, by))) = over.zip(loss.acknowledged) else { return true };
         let before = Time(taken.0.saturating_sub(1));
         let phase = self.phases.get(&successor).and_then(|phases| phase_at(phases, before));
@@ -297,8 +321,14 @@ impl Writes {
 
     /// Whether a replica was told to take over, and got slots of another master than its own: it had not heard of their move.
     fn has_taken_back(&self, successor: NodeNo, holder: Option<NodeNo>, at: Time) -> bool {
-        let mut own = self.promotions.iter().filter(|promotion| (promotion.successor, promotion.at) == (successor, at));
-        own.any(|promotion| promotion.by == PromotionBasis::Nobody && holder.is_some_and(|it| promotion.over != Some(it)))
+        let mut own = self
+            .promotions
+            .iter()
+            .filter(|promotion| (promotion.successor, promotion.at) == (successor, at));
+        own.any(|promotion| {
+            promotion.by == PromotionBasis::Nobody
+                && holder.is_some_and(|it| promotion.over != Some(it))
+        })
     }
 
     /// Whether a write was still there when something happened: no process of its master had ended meanwhile.
@@ -312,8 +342,10 @@ impl Writes {
     /// failover is agreed on with that one (§8.5.1).
     fn was_replaced(&self, loss: &Loss, before: Time) -> bool {
         loss.acknowledged.is_some_and(|(at, by)| {
-            let mut earlier = self.promotions.iter().rev().filter(|promotion| promotion.at <= at.min(before));
-            let last = earlier.find(|promotion| promotion.successor == by || promotion.over == Some(by));
+            let mut earlier =
+                self.promotions.iter().rev().filter(|promotion| promotion.at <= at.min(before));
+            let last =
+                earlier.find(|promotion| promotion.successor == by || promotion.over == Some(by));
             last.is_some_and(|promotion| promotion.successor != by && promotion.at < before)
         })
     }
@@ -322,7 +354,10 @@ impl Writes {
     /// may have lacked the write, and cannot pass it on (§8.3).
     fn was_cut_off(&self, loss: &Loss, before: Time) -> bool {
         loss.acknowledged.is_some_and(|(at, by)| {
-            let mut later = self.promotions.iter().filter(|promotion| at <= promotion.at && promotion.at < before);
+            let mut later = self
+                .promotions
+                .iter()
+                .filter(|promotion| at <= promotion.at && promotion.at < before);
             later.any(|promotion| promotion.over == Some(by) && !promotion.is_coordinated)
         })
     }
@@ -335,8 +370,15 @@ impl Writes {
     ) {
         for (number, event) in events.iter().enumerate() {
             let Cause::Failover { heir: successor, .. } = event.cause else { continue };
-            let is_match = |promotion: &&Promotion| (promotion.at, promotion.successor) == (event.at, successor);
-            if !self.promotions.iter().find(is_match).is_some_and(|promotion| promotion.is_coordinated) {
+            let is_match = |promotion: &&Promotion| {
+                (promotion.at, promotion.successor) == (event.at, successor)
+            };
+            if !self
+                .promotions
+                .iter()
+                .find(is_match)
+                .is_some_and(|promotion| promotion.is_coordinated)
+            {
                 continue;
             }
             report.checked(Invariant::ManualFailoversLoseNothing);
@@ -351,7 +393,12 @@ impl Writes {
             if losses.iter().any(|loss| is_match(&loss)) {
                 let reason = "new-master-lacks-writes";
                 let nodes = vec![successor];
-                report.add_missed_deadline(Invariant::ManualFailoversLoseNothing, reason, event.at, nodes);
+                report.add_missed_deadline(
+                    Invariant::ManualFailoversLoseNothing,
+                    reason,
+                    event.at,
+                    nodes,
+                );
             }
         }
     }
@@ -367,7 +414,12 @@ impl Writes {
             let event = &summary.events[loss.event];
             let violation = self.violation_reason(ctx.node_timeout, loss, event);
             if let Some((reason, nodes)) = violation {
-                report.add_missed_deadline(Invariant::ReplicatedWritesSurvive, reason, event.at, nodes);
+                report.add_missed_deadline(
+                    Invariant::ReplicatedWritesSurvive,
+                    reason,
+                    event.at,
+                    nodes,
+                );
             }
         }
     }
@@ -390,9 +442,7 @@ impl Writes {
                 was_replicated()?;
                 let reason = match self.outlived(loss, event.at) {
                     true if !self.could_have_received(heir, master, loss, event.at) => return None,
-                    true if self.has_taken_back(heir, master, event.at) => {
-                        "lost-to-takeover"
-                    }
+                    true if self.has_taken_back(heir, master, event.at) => "lost-to-takeover",
                     true => "dropped-by-winner",
                     false => "master-restarted-without-write",
                 };
@@ -449,8 +499,11 @@ impl Writes {
     fn was_left_behind(&self, (by, at): (NodeNo, Time), successor: NodeNo, merged: Time) -> bool {
         let mut moves = self.imports.iter();
         let moved = moves.find(|&&(moved, to)| to == successor && at < moved && moved <= merged);
-        let is_replaced =
-            |until| self.promotions.iter().any(|promotion| promotion.over == Some(by) && promotion.at <= until);
+        let is_replaced = |until| {
+            self.promotions
+                .iter()
+                .any(|promotion| promotion.over == Some(by) && promotion.at <= until)
+        };
         moved.is_some_and(|&(moved, _)| !is_replaced(moved))
     }
 
@@ -465,7 +518,8 @@ impl Writes {
     ) -> bool {
         // The same replica may have taken over before that, too.
         let mut promotions = self.promotions.iter().rev();
-        let replaced = promotions.find(|promotion| promotion.successor == successor && promotion.at <= merged);
+        let replaced =
+            promotions.find(|promotion| promotion.successor == successor && promotion.at <= merged);
         // A master that reaches no majority stops after 1.5 node timeouts (§6.2). When it may go on after that, and whether it counts
         // a majority together with a replica that was told to take over, are the subject of `failure.rs`.
         replaced.is_some_and(|promotion| {
@@ -523,7 +577,12 @@ fn one_copy_of_each_key(world: &World, report: &mut Report) {
                 report.checked(Invariant::OneCopyOfEachKey);
                 if source_node.keys.get(key).is_some() {
                     let (reason, nodes) = ("key-on-both-masters", vec![source, target]);
-                    report.add_missed_deadline(Invariant::OneCopyOfEachKey, reason, world.now(), nodes);
+                    report.add_missed_deadline(
+                        Invariant::OneCopyOfEachKey,
+                        reason,
+                        world.now(),
+                        nodes,
+                    );
                 }
             }
         }

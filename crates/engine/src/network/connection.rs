@@ -4,12 +4,12 @@
 //! so sites and addresses are stored as integers to keep the struct small.
 
 use crate::network::addresses::AddressIx;
-use crate::network::send_buffers::HeldList;
 use crate::network::kernel::Segments;
 use crate::network::latencies::Latencies;
 use crate::network::message::Kind;
 use crate::network::nagle::{Nagle, Pass};
 use crate::network::ports::PortIx;
+use crate::network::send_buffers::HeldList;
 use crate::network::{NodeNo, Site};
 use sim_node::effect::LinkId;
 use sim_store::rng::{SmallStream, SmoothNoise};
@@ -61,8 +61,13 @@ const BESIDE: u32 = 1 << 31;
 
 impl ConnectionEnd {
     fn new(site: Option<Site>, state: EndState) -> ConnectionEnd {
-        let mut end =
-            ConnectionEnd { site_code: NOWHERE, state, impaired: false, return_blocked: false, hit: false };
+        let mut end = ConnectionEnd {
+            site_code: NOWHERE,
+            state,
+            impaired: false,
+            return_blocked: false,
+            hit: false,
+        };
         end.set_site(site);
         end
     }

@@ -91,7 +91,12 @@ impl SendContext {
 
 /// Returns the one-way delay of a message, excluding retransmissions.
 #[inline]
-pub(crate) fn message_delay(path: Path, network: &NetworkConfig, latency: SmoothNoise, now: Time) -> Span {
+pub(crate) fn message_delay(
+    path: Path,
+    network: &NetworkConfig,
+    latency: SmoothNoise,
+    now: Time,
+) -> Span {
     let (low, high) =
         (network.latency_low + path.delay.low, network.latency_high + path.delay.high);
     latency.at(now, low, high)
@@ -99,7 +104,12 @@ pub(crate) fn message_delay(path: Path, network: &NetworkConfig, latency: Smooth
 
 /// Returns the one-way delay of a handshake segment, excluding retransmissions.
 #[inline(always)]
-pub(crate) fn handshake_delay(path: Path, network: &NetworkConfig, latency: SmoothNoise, now: Time) -> Span {
+pub(crate) fn handshake_delay(
+    path: Path,
+    network: &NetworkConfig,
+    latency: SmoothNoise,
+    now: Time,
+) -> Span {
     match network.handshake {
         None => message_delay(path, network, latency, now),
         Some((low, high)) => latency.at(now, low + path.delay.low, high + path.delay.high),
@@ -160,7 +170,8 @@ mod tests {
     #[test]
     fn cut_path_buffers_and_closed_receiver_drops() {
         assert_eq!(decide(Path { cut: true, ..Path::INTACT }), SendDecision::Hold);
-        let gone = SendContext { receiver: Receiver::Gone, behind_others: true, ..rule(Path::INTACT) };
+        let gone =
+            SendContext { receiver: Receiver::Gone, behind_others: true, ..rule(Path::INTACT) };
         assert_eq!(gone.decide(&NetworkConfig::default()), SendDecision::Drop);
     }
 

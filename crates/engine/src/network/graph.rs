@@ -150,7 +150,8 @@ impl Paths {
         }
         graph.add_node(Site::Clients);
         let sites = graph.node_count();
-        let rows = if sites <= MAX_DENSE_SITES { vec![Path::INTACT; sites * sites] } else { Vec::new() };
+        let rows =
+            if sites <= MAX_DENSE_SITES { vec![Path::INTACT; sites * sites] } else { Vec::new() };
         Paths { graph, rows, sites }
     }
 

@@ -171,7 +171,10 @@ mod tests {
     fn assert_near(got: impl Iterator<Item = Time>, measured: &[u64]) {
         let got: Vec<u64> = got.take(measured.len()).map(|at| at.since(SENT).as_millis()).collect();
         for (&got, &measured) in got.iter().zip(measured) {
-            assert!(got.abs_diff(measured) * 20 <= measured + 60, "got {got} ms, measured {measured} ms");
+            assert!(
+                got.abs_diff(measured) * 20 <= measured + 60,
+                "got {got} ms, measured {measured} ms"
+            );
         }
     }
 

@@ -1,6 +1,6 @@
 //! The base latency between each pair of sites.
 
-use sim_store::rng::{Purpose, Seed, SmoothNoise, NoiseFamily};
+use sim_store::rng::{NoiseFamily, Purpose, Seed, SmoothNoise};
 
 /// The size of the cache, which is enough for every site pair in a small cluster.
 const CACHE_SIZE: usize = 256;

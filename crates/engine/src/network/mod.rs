@@ -18,12 +18,12 @@ mod addresses;
 pub mod connection;
 pub mod delivery;
 pub mod graph;
-mod send_buffers;
 pub mod kernel;
 mod latencies;
 pub mod message;
 pub mod nagle;
 pub(crate) mod ports;
+mod send_buffers;
 mod transport;
 
 use std::net::{IpAddr, Ipv4Addr};

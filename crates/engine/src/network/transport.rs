@@ -13,12 +13,12 @@ use crate::network::addresses::{AddressBook, AddressIx};
 use crate::network::connection::{EndState, TcpConnection};
 use crate::network::delivery::{Receiver, SendContext, SendDecision};
 use crate::network::graph::{Path, Paths, SiteHasher};
-use crate::network::send_buffers::{Held, HeldList};
 use crate::network::kernel::{RetransmitSchedule, Segments, TimerWheel};
 use crate::network::latencies::Latencies;
 use crate::network::message::{Kind, Message};
 use crate::network::nagle::Pass;
 use crate::network::ports::{PortListener, Ports};
+use crate::network::send_buffers::{Held, HeldList};
 use crate::network::{NetworkConfig, NodeNo, Sent, Site};
 use sim_node::effect::{LinkEnd, LinkId};
 use sim_store::rng::{Purpose, Seed};
@@ -206,8 +206,7 @@ impl Network {
             _ => Receiver::Gone,
         };
         // A powered-off machine sends no ACKs, so it behaves like a cut path.
-        path.cut |=
-            receiver == Receiver::Forgetful && lacks_power(&self.powered_off, other.site());
+        path.cut |= receiver == Receiver::Forgetful && lacks_power(&self.powered_off, other.site());
         let may_send_at = connection.may_send_at(from, pass);
         let rule = SendContext {
             now,
@@ -343,10 +342,14 @@ impl Network {
         let since = self.held.oldest(connection.held(from))?;
         let is_connecting = connection.end(from).state == EndState::Connecting;
         let peer_is_off = self.lacks_power(connection.end(from.other()).site());
-        if is_connecting || peer_is_off || self.is_stopped(from) || self.is_closed_either_way(from) {
+        if is_connecting || peer_is_off || self.is_stopped(from) || self.is_closed_either_way(from)
+        {
             return None;
         }
-        Some((retransmit_schedule(&self.config, self.wheel, connection, from).next(since, now), since))
+        Some((
+            retransmit_schedule(&self.config, self.wheel, connection, from).next(since, now),
+            since,
+        ))
     }
 
     /// Modifies the paths and returns the ends that can now retransmit, each with the times from

@@ -36,7 +36,9 @@ impl ExternalAction {
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {
-            ExternalAction::Client(_, ClientAction::Send(words)) => words.iter().map(Vec::len).sum(),
+            ExternalAction::Client(_, ClientAction::Send(words)) => {
+                words.iter().map(Vec::len).sum()
+            }
             ExternalAction::Server(_, RemoteAction::Say(message)) => message.len(),
             _ => 0,
         }

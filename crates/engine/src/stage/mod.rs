@@ -14,7 +14,7 @@ use crate::admin::tools::Tools;
 use crate::network::NodeNo;
 use crate::stage::external::{ExternalAction, ExternalClients};
 use crate::workload::ClientGroups;
-use crate::world::schedule::{Schedule, FaultPattern};
+use crate::world::schedule::{FaultPattern, Schedule};
 use crate::world::{BudgetSpent, ClientOwner, Fault, FaultError, ProcessStatus, Setup, World};
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
@@ -367,7 +367,11 @@ impl Stage {
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
-    pub fn run_until_external_events(&mut self, count: usize, limit: Time) -> Result<(), BudgetSpent> {
+    pub fn run_until_external_events(
+        &mut self,
+        count: usize,
+        limit: Time,
+    ) -> Result<(), BudgetSpent> {
         while self.external.event_count() < count && self.step_to_actor_event(limit)? {}
         Ok(())
     }

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
-use crate::workload::history::Loss;
 use crate::workload::event::{Cause, Event};
+use crate::workload::history::Loss;
 use crate::workload::summary::Summary;
 use sim_store::time::Time;
 

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use crate::network::NodeNo;
-use crate::world::{Observer, Record, Wants, RecordPayload};
+use crate::world::{Observer, Record, RecordPayload, Wants};
 use sim_node::effect::Notice;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::slot::Slot;

@@ -49,12 +49,20 @@ mod tests {
         assert_eq!((checks.lost, checks.applied), (0, 0));
         checks.read(KeyNo(3), 6);
         checks.read(KeyNo(3), 6);
-        assert_eq!((checks.lost, checks.applied), (4, 0), "both reads should count against the same ack");
+        assert_eq!(
+            (checks.lost, checks.applied),
+            (4, 0),
+            "both reads should count against the same ack"
+        );
         checks.record_ack(KeyNo(3), 7);
         checks.read(KeyNo(3), 10);
         assert_eq!((checks.lost, checks.applied), (4, 3));
         checks.record_ack(KeyNo(3), 12);
         checks.read(KeyNo(3), 12);
-        assert_eq!((checks.lost, checks.applied), (4, 3), "a read that matches the last ack should change nothing");
+        assert_eq!(
+            (checks.lost, checks.applied),
+            (4, 3),
+            "a read that matches the last ack should change nothing"
+        );
     }
 }

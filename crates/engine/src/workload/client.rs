@@ -1,16 +1,16 @@
 //! A simulated cluster client, with its connections, slot map and in-flight commands.
 
-mod replies;
 mod lookup;
 mod probe;
+mod replies;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::network::NodeNo;
+use crate::workload::endpoints::EndpointNo;
 use crate::workload::history::KeyNo;
 use crate::workload::outage::WriteAttempt;
-use crate::workload::endpoints::EndpointNo;
 use crate::workload::settings::{Library, Pace, Settings};
 use crate::workload::shared::Shared;
 use crate::workload::slot_map::ClientSlotMap;
@@ -191,20 +191,24 @@ impl VirtualClient {
         for position in 0..self.commands.len() {
             match self.commands[position].map(|command| command.stage) {
                 Some(CommandStage::Fresh(_)) => self.send_first(net, shared, position),
-                Some(CommandStage::BackingOff(until)) if until <= now => match shared.settings.library
-                {
-                    Library::Usual => {
-                        let to = self.random_endpoint(net, shared);
-                        self.send(net, shared, position, to, false);
+                Some(CommandStage::BackingOff(until)) if until <= now => {
+                    match shared.settings.library {
+                        Library::Usual => {
+                            let to = self.random_endpoint(net, shared);
+                            self.send(net, shared, position, to, false);
+                        }
+                        Library::RedisRbCluster => self.probe_next(net, shared, position),
                     }
-                    Library::RedisRbCluster => self.probe_next(net, shared, position),
-                },
+                }
                 Some(
                     CommandStage::Sent { until, to, .. } | CommandStage::Probing { until, to, .. },
                 ) if until <= now => {
                     self.time_out(net, shared, to);
                 }
-                None if shared.is_running && self.due <= now && matches!(self.refresh, Refresh::No) => {
+                None if shared.is_running
+                    && self.due <= now
+                    && matches!(self.refresh, Refresh::No) =>
+                {
                     self.begin(net, shared, position);
                 }
                 _ => {}
@@ -357,7 +361,8 @@ impl VirtualClient {
                 }
                 ExpectedReply::Slots => self.refresh = Refresh::At(now),
                 ExpectedReply::Pong(endpoint, number) => self.probe_failed(net, endpoint, number),
-                ExpectedReply::Command(endpoint, number) | ExpectedReply::Wait(endpoint, number) => {
+                ExpectedReply::Command(endpoint, number)
+                | ExpectedReply::Wait(endpoint, number) => {
                     self.unanswered(now, shared, endpoint, number, why);
                 }
                 ExpectedReply::Asking => {}
@@ -376,9 +381,10 @@ impl VirtualClient {
         let Some((command, to)) = self.current(position, number) else { return };
         let ClientCommand { key, sent, is_routed: was_told, is_read, .. } = *command;
         let (pause, is_exhausted) = match shared.settings.library {
-            Library::Usual => {
-                (shared.settings.retry_delay(command.retries), command.retries >= shared.settings.retries)
-            }
+            Library::Usual => (
+                shared.settings.retry_delay(command.retries),
+                command.retries >= shared.settings.retries,
+            ),
             Library::RedisRbCluster if command.attempts > Library::ATTEMPTS / 2 => {
                 (Library::LATE_PAUSE, command.attempts >= Library::ATTEMPTS)
             }

@@ -4,17 +4,17 @@ use std::net::SocketAddr;
 
 use crate::network::NodeNo;
 use crate::workload::acks::AckLog;
-use crate::workload::timers::Alarms;
-use crate::workload::history::{WriteAudit, WriteHistory};
-use crate::workload::checks::Checks;
 use crate::workload::change_log::DataChange;
+use crate::workload::checks::Checks;
 use crate::workload::client::VirtualClient;
-use crate::workload::outage::WriteOutages;
 use crate::workload::command_cache::CommandCache;
-use crate::workload::endpoints::{EndpointTable, EndpointNo};
+use crate::workload::endpoints::{EndpointNo, EndpointTable};
+use crate::workload::history::{WriteAudit, WriteHistory};
+use crate::workload::outage::WriteOutages;
 use crate::workload::settings::Settings;
 use crate::workload::shared::Shared;
 use crate::workload::summary::{ClientTally, Summary};
+use crate::workload::timers::Alarms;
 use crate::workload::transport::Transport;
 use crate::world::{ClientNotification, WorkloadClient, World};
 use sim_store::rng::{Purpose, Seed};
@@ -135,7 +135,12 @@ impl Workload {
     }
 
     /// Delivers a connection event to a client.
-    pub fn deliver(&mut self, net: &mut impl Transport, client: WorkloadClient, notification: ClientNotification) {
+    pub fn deliver(
+        &mut self,
+        net: &mut impl Transport,
+        client: WorkloadClient,
+        notification: ClientNotification,
+    ) {
         let number = client.client as usize;
         let connection = (EndpointNo(client.place), notification.client);
         net.react_to(notification.during);
@@ -165,7 +170,13 @@ impl Workload {
         self.alarms.set(number, alarm);
     }
 
-    pub(crate) fn record_change(&mut self, world: &World, at: Time, node: NodeNo, record_change: DataChange) {
+    pub(crate) fn record_change(
+        &mut self,
+        world: &World,
+        at: Time,
+        node: NodeNo,
+        record_change: DataChange,
+    ) {
         self.shared.history.record_change(world, at, node, record_change);
     }
 

@@ -50,7 +50,9 @@ impl CommandCache {
     pub(crate) fn write(&mut self, key: KeyNo, number: u64, history: &WriteHistory) -> Arc<Args> {
         match self.write {
             Write::Count => CommandCache::get_or_build(&mut self.writes, "INCR", key, history),
-            Write::Push => args([b"RPUSH", history.name(key), number.to_string().as_bytes()]).into(),
+            Write::Push => {
+                args([b"RPUSH", history.name(key), number.to_string().as_bytes()]).into()
+            }
         }
     }
 
@@ -64,6 +66,8 @@ impl CommandCache {
         if at >= cache.len() {
             cache.resize(at + 1, None);
         }
-        Arc::clone(cache[at].get_or_insert_with(|| args([verb.as_bytes(), history.name(key)]).into()))
+        Arc::clone(
+            cache[at].get_or_insert_with(|| args([verb.as_bytes(), history.name(key)]).into()),
+        )
     }
 }

@@ -42,8 +42,11 @@ pub(crate) struct EndpointTable {
 impl EndpointTable {
     /// Creates the table from the initial address of every node.
     pub(crate) fn new(addresses: &[SocketAddr], members: &[NodeNo]) -> EndpointTable {
-        let mut endpoints =
-            EndpointTable { known: Vec::new(), numbers: BTreeMap::new(), members: members.to_vec() };
+        let mut endpoints = EndpointTable {
+            known: Vec::new(),
+            numbers: BTreeMap::new(),
+            members: members.to_vec(),
+        };
         for &member in members {
             let endpoint = endpoints.intern(addresses[member.index()]);
             endpoints.known[endpoint.index()].node = Some(member);
@@ -81,7 +84,12 @@ impl EndpointTable {
     }
 
     /// Interns a host and port from a `CLUSTER SLOTS` reply.
-    pub(crate) fn resolve_reply(&mut self, host: &Reply, port: &Reply, by: EndpointNo) -> Option<EndpointNo> {
+    pub(crate) fn resolve_reply(
+        &mut self,
+        host: &Reply,
+        port: &Reply,
+        by: EndpointNo,
+    ) -> Option<EndpointNo> {
         let Reply::Int(port) = port else { return None };
         self.resolve(host.text()?, u16::try_from(*port).ok()?, by)
     }

@@ -9,20 +9,20 @@
 //! The value of a list is its length, up to the first element that differs from the acknowledged
 //! one.
 
-mod lineage;
-mod owners;
-mod key_history;
 mod ancestry;
 mod audit;
+mod key_history;
+mod lineage;
+mod owners;
 
 use crate::network::NodeNo;
-use crate::workload::history::lineage::{DatasetLineages, LineageNo};
-use crate::workload::history::owners::{
-    bus_of, claimed_by_newer_masters, importers, imports, find_by_id, own_slots, owner, owners,
-};
-use crate::workload::history::key_history::{AckedWrite, Element, Origin, Tip, KeyHistory};
 use crate::workload::change_log::{DataChange, SlotImport};
 use crate::workload::event::Cause;
+use crate::workload::history::key_history::{AckedWrite, Element, KeyHistory, Origin, Tip};
+use crate::workload::history::lineage::{DatasetLineages, LineageNo};
+use crate::workload::history::owners::{
+    bus_of, claimed_by_newer_masters, find_by_id, importers, imports, own_slots, owner, owners,
+};
 use crate::workload::settings::{Settings, Write};
 use crate::world::World;
 use sim_node::Node;
@@ -31,8 +31,8 @@ use sim_store::slot::owners::{OwnedRun, Owners};
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Time;
 
-pub(crate) use key_history::parse_counter;
 pub(crate) use audit::WriteAudit;
+pub(crate) use key_history::parse_counter;
 
 /// An acknowledged write that was lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -152,14 +152,16 @@ impl WriteHistory {
         let (key_history, lineages) = (&mut self.keys[key.0 as usize], &self.lineages);
         // A reply can arrive after the node's data has been replaced. Don't cache the tip in that
         // case, because the next write goes to the new data.
-        let is_present = lineages.current(by) == Some(key_history.branches[tip.branch as usize].lineage);
+        let is_present =
+            lineages.current(by) == Some(key_history.branches[tip.branch as usize].lineage);
         key_history.tip = Some(tip).filter(|_| is_present);
         if tip.is_owner {
             key_history.value = value.max(key_history.value);
         }
         let branch = tip.branch;
         let entry = AckedWrite { at: world.now(), value, by, branch };
-        key_history.record(entry, |lineage, from, to| lineages[lineage].has_no_fork_between(from, to));
+        key_history
+            .record(entry, |lineage, from, to| lineages[lineage].has_no_fork_between(from, to));
         if let Some(elements) = &mut key_history.elements {
             elements.push(Element { length: value, branch, number });
         }
@@ -178,7 +180,9 @@ impl WriteHistory {
         let is_owner = holder == Some(by) || imports(world, by, slot);
         let key_history = &mut self.keys[key.0 as usize];
         if is_owner {
-            let home = key_history.home.filter(|&home| self.lineages[home].root != self.lineages[lineage].root);
+            let home = key_history
+                .home
+                .filter(|&home| self.lineages[home].root != self.lineages[lineage].root);
             match home {
                 Some(_) => key_history.move_to(lineage, value.saturating_sub(1), now, None),
                 None => key_history.home = Some(lineage),
@@ -196,7 +200,8 @@ impl WriteHistory {
             self.incidents.push(LossCause { at: now, cause: Cause::Unseen(by) });
             let incident = Some(self.incidents.len() - 1);
             let inherited = value.saturating_sub(1);
-            branch = key_history.add(lineage, Some(Origin { branch, inherited, at: now, incident }));
+            branch =
+                key_history.add(lineage, Some(Origin { branch, inherited, at: now, incident }));
             key_history.value = 0;
         }
         Tip { by, changes: self.changes, branch: branch as u32, is_owner }
@@ -224,7 +229,13 @@ impl WriteHistory {
 
     /// Records a change to a node's data. This must be called as soon as the change happens,
     /// because it reads the node's current keys.
-    pub(crate) fn record_change(&mut self, world: &World, at: Time, node: NodeNo, record_change: DataChange) {
+    pub(crate) fn record_change(
+        &mut self,
+        world: &World,
+        at: Time,
+        node: NodeNo,
+        record_change: DataChange,
+    ) {
         self.changes += 1;
         let Some(server) = world.node(node) else { return };
         let Some(bus) = bus_of(server) else { return };
@@ -348,8 +359,11 @@ impl WriteHistory {
         let lineage = self.lineages.current_or_new(source);
         for key_history in &mut self.keys {
             let is_imported = (import.first..=import.last).contains(&key_history.slot);
-            if is_imported && self.last_owners.owner(key_history.slot).is_some_and(|holder| holder != source) {
-                (key_history.home, key_history.tip, key_history.value) = (Some(lineage), None, key_history.count(server));
+            if is_imported
+                && self.last_owners.owner(key_history.slot).is_some_and(|holder| holder != source)
+            {
+                (key_history.home, key_history.tip, key_history.value) =
+                    (Some(lineage), None, key_history.count(server));
             }
         }
         self.last_owners.assign(import.first, import.last, Some(node));
@@ -369,7 +383,8 @@ impl WriteHistory {
             self.resyncs.push(FullResyncRecord { at, node, master, epoch });
             self.transfer_slots(node, master, master_server);
         }
-        let lineage = self.lineages.lookup(server).or(master.and_then(|(no, _)| self.lineages.current(no)));
+        let lineage =
+            self.lineages.lookup(server).or(master.and_then(|(no, _)| self.lineages.current(no)));
         let lineage = lineage.unwrap_or_else(|| self.lineages.current_or_new(node));
         self.lineages.enter(node, at, lineage, true);
     }

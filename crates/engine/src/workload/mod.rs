@@ -17,28 +17,28 @@
 //! [`Workload`](sim_store::rng::Purpose::Workload) stream.
 
 mod acks;
-mod timers;
-pub mod history;
-mod checks;
 mod change_log;
+mod checks;
 mod client;
 mod clients;
-pub mod groups;
-pub mod event;
-mod outage;
 mod command_cache;
 mod endpoints;
+pub mod event;
+pub mod groups;
+pub mod history;
+mod outage;
 pub mod settings;
 mod shared;
 mod slot_map;
 pub mod summary;
+mod timers;
 mod transport;
 
 pub use acks::AckLog;
-pub use history::Loss;
 pub use clients::Workload;
-pub use groups::ClientGroups;
 pub use event::{Cause, Event};
+pub use groups::ClientGroups;
+pub use history::Loss;
 pub use outage::Outage;
 pub use settings::{Library, Pace, Quorum, Settings, Write};
 pub use summary::{Figure, Summary};

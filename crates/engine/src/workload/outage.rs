@@ -119,7 +119,11 @@ impl WriteOutages {
         &mut self.ranges[at]
     }
 
-    pub(crate) fn failed(&mut self, slot: Slot, WriteAttempt { sent, to, is_routed: got_reply }: WriteAttempt) {
+    pub(crate) fn failed(
+        &mut self,
+        slot: Slot,
+        WriteAttempt { sent, to, is_routed: got_reply }: WriteAttempt,
+    ) {
         let range = self.range(slot);
         if sent >= range.served && got_reply {
             range.has_failed |= range.by.is_none_or(|by| by == to);
@@ -162,8 +166,10 @@ impl WriteOutages {
 
     /// Returns all outages up to `now`, ordered by start time.
     pub(crate) fn until(&self, now: Time) -> Vec<Outage> {
-        let open =
-            self.ranges.iter().filter_map(|range| Some(range.outage(range.failing_since?, now, false)));
+        let open = self
+            .ranges
+            .iter()
+            .filter_map(|range| Some(range.outage(range.failing_since?, now, false)));
         let mut all: Vec<Outage> = self.completed.iter().copied().chain(open).collect();
         all.sort_by_key(|outage| (outage.from, outage.first));
         all
@@ -201,7 +207,9 @@ mod tests {
     }
 
     fn spans(outages: &WriteOutages, now: u64) -> Vec<(u16, u16, u64, u64, bool)> {
-        let span = |outage: Outage| (outage.first, outage.last, outage.from.0, outage.to.0, outage.recovered);
+        let span = |outage: Outage| {
+            (outage.first, outage.last, outage.from.0, outage.to.0, outage.recovered)
+        };
         outages.until(Time(now)).into_iter().map(span).collect()
     }
 
@@ -228,7 +236,11 @@ mod tests {
         outages.failed(slot(7), at(35));
         outages.succeeded(slot(5), A, Time(50));
         outages.failed(slot(8), at(40));
-        assert_eq!(spans(&outages, 60), [(0, 99, 35, 50, true)], "the earliest send should start the outage");
+        assert_eq!(
+            spans(&outages, 60),
+            [(0, 99, 35, 50, true)],
+            "the earliest send should start the outage"
+        );
     }
 
     #[test]

@@ -2,11 +2,11 @@
 
 use crate::network::{NodeNo, Site};
 use crate::workload::acks::AckLog;
-use crate::workload::history::{AckedValue, KeyNo, WriteHistory};
 use crate::workload::checks::Checks;
-use crate::workload::outage::{WriteAttempt, WriteOutages};
 use crate::workload::command_cache::CommandCache;
-use crate::workload::endpoints::{EndpointTable, EndpointNo, knows_slots};
+use crate::workload::endpoints::{EndpointNo, EndpointTable, knows_slots};
+use crate::workload::history::{AckedValue, KeyNo, WriteHistory};
+use crate::workload::outage::{WriteAttempt, WriteOutages};
 use crate::workload::settings::Settings;
 use crate::workload::summary::ClientTally;
 use crate::workload::transport::Transport;
@@ -19,7 +19,7 @@ pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) endpoints: EndpointTable,
     pub(crate) history: WriteHistory,
-    /// Used instead of `books` when running against real servers.
+    /// Used instead of `history` when running against real servers.
     pub(crate) acks: AckLog,
     pub(crate) checks: Checks,
     pub(crate) commands: CommandCache,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::workload::endpoints::{EndpointTable, EndpointNo};
+use crate::workload::endpoints::{EndpointNo, EndpointTable};
 use sim_store::resp::Reply;
 use sim_store::slot::{SLOTS, Slot};
 
@@ -39,7 +39,12 @@ impl ClientSlotMap {
 
     /// Replaces the map with a `CLUSTER SLOTS` reply. Returns false if the reply is not an array or
     /// has no valid ranges.
-    pub(crate) fn update(&mut self, reply: &Reply, endpoints: &mut EndpointTable, from: EndpointNo) -> bool {
+    pub(crate) fn update(
+        &mut self,
+        reply: &Reply,
+        endpoints: &mut EndpointTable,
+        from: EndpointNo,
+    ) -> bool {
         let Reply::Array(ranges) = reply else { return false };
         self.overrides.clear();
         self.ranges.clear();
@@ -72,7 +77,11 @@ impl ClientSlotMap {
     }
 }
 
-fn read_range(range: &Reply, endpoints: &mut EndpointTable, from: EndpointNo) -> Option<EndpointRange> {
+fn read_range(
+    range: &Reply,
+    endpoints: &mut EndpointTable,
+    from: EndpointNo,
+) -> Option<EndpointRange> {
     let Reply::Array(parts) = range else { return None };
     let [Reply::Int(first), Reply::Int(last), Reply::Array(master), ..] = parts.as_slice() else {
         return None;
@@ -80,7 +89,8 @@ fn read_range(range: &Reply, endpoints: &mut EndpointTable, from: EndpointNo) ->
     let [host, port, ..] = master.as_slice() else { return None };
     let slot = |number: i64| u16::try_from(number).ok().and_then(Slot::new);
     let (first, last) = (slot(*first)?, slot(*last)?);
-    let master = if first <= last { endpoints.resolve_reply(host, port, from)? } else { return None };
+    let master =
+        if first <= last { endpoints.resolve_reply(host, port, from)? } else { return None };
     Some(EndpointRange { first, last, master })
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::workload::history::{Loss, WriteAudit};
 use crate::workload::event::{Cause, Event};
+use crate::workload::history::{Loss, WriteAudit};
 use crate::workload::outage::Outage;
 use crate::workload::shared::Shared;
 use sim_store::time::{Span, Time};

@@ -151,7 +151,13 @@ impl<P: Program> World<P> {
         self.open_client(from, address.ip(), address.port(), ClientEventSink::Owner(owner))
     }
 
-    fn open_client(&mut self, from: Site, ip: IpAddr, port: u16, sink: ClientEventSink) -> ClientNo {
+    fn open_client(
+        &mut self,
+        from: Site,
+        ip: IpAddr,
+        port: u16,
+        sink: ClientEventSink,
+    ) -> ClientNo {
         let client = ClientNo(self.clients.opened);
         self.clients.opened += 1;
         self.begin_client_act(ExternalTag::ClientConnect, client);
@@ -314,7 +320,9 @@ impl<P: Program> World<P> {
                     events.push_back((during, event));
                     None
                 }
-                &mut ClientEventSink::Owner(owner) => Some((owner, ClientNotification { client, event, during })),
+                &mut ClientEventSink::Owner(owner) => {
+                    Some((owner, ClientNotification { client, event, during }))
+                }
             }
         });
         self.clients.notifications.extend(notification);
@@ -323,7 +331,9 @@ impl<P: Program> World<P> {
     /// Returns the owner of a client's connection.
     pub(super) fn owner_of(&self, link: LinkId) -> Option<ClientOwner> {
         let Kind::Client(client) = self.network.connection(link).kind else { return None };
-        let ClientEventSink::Owner(owner) = self.clients.present.get(&client)?.sink else { return None };
+        let ClientEventSink::Owner(owner) = self.clients.present.get(&client)?.sink else {
+            return None;
+        };
         Some(owner)
     }
 

@@ -236,7 +236,11 @@ mod tests {
     fn power_failure_loses_unsynced_writes() {
         let config = DiskConfig::default();
         assert_eq!(surviving_text(config, true, SYNC), "the second one");
-        assert_eq!(surviving_text(config, true, Span::millis(4)), "the first one", "the fsync should still be in progress");
+        assert_eq!(
+            surviving_text(config, true, Span::millis(4)),
+            "the first one",
+            "the fsync should still be in progress"
+        );
         assert_eq!(surviving_text(config, false, Span::secs(29)), "the first one");
         assert_eq!(surviving_text(config, false, Span::secs(30)), "the second one");
     }

@@ -4,10 +4,10 @@ use std::net::IpAddr;
 
 use crate::network::message::{Kind, Message};
 use crate::network::{Dial, NodeNo, Site};
-use crate::world::event::{WorldEvent, ProcessTimer};
+use crate::world::event::{ProcessTimer, WorldEvent};
+use crate::world::interception::MessageMatch;
 use crate::world::machine::Busy;
 use crate::world::points::{DeathKind, write_before_sending};
-use crate::world::interception::MessageMatch;
 use crate::world::{ClientOwner, Program, RecordPayload, World};
 use sim_node::effect::{Effect, Exit, LinkId};
 use sim_node::table::PeerIx;

@@ -196,7 +196,9 @@ impl<P: Program> World<P> {
     /// Cuts all paths between nodes in different groups. Unlisted nodes form one extra group, and
     /// clients can still reach every node.
     pub fn partition(&mut self, groups: &[Vec<NodeNo>]) {
-        self.apply_network_fault(&Fault::Partition(groups.to_vec()), |paths| paths.partition(groups));
+        self.apply_network_fault(&Fault::Partition(groups.to_vec()), |paths| {
+            paths.partition(groups)
+        });
     }
 
     /// Cuts a path in one direction.

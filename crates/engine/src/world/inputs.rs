@@ -27,7 +27,9 @@ impl<P: Program> World<P> {
     #[inline]
     pub(super) fn deliver_input(&mut self, node: NodeNo, input: ProcessInput) {
         let machine = &mut self.machines[node.index()];
-        let Some(running) = &mut machine.running else { return self.forward_to_remote(node, input) };
+        let Some(running) = &mut machine.running else {
+            return self.forward_to_remote(node, input);
+        };
         // Versions that act on FAIL in `beforeSleep` must see every FAIL that arrives in the same
         // iteration, so wait briefly to batch them.
         let waits_for_more = !running.is_blocked()
@@ -288,7 +290,12 @@ impl<P: Program> World<P> {
     }
 
     /// Handles a process timer, ignoring timers from earlier incarnations.
-    pub(super) fn fire_timer(&mut self, node: NodeNo, incarnation: Incarnation, fire_timer: ProcessTimer) {
+    pub(super) fn fire_timer(
+        &mut self,
+        node: NodeNo,
+        incarnation: Incarnation,
+        fire_timer: ProcessTimer,
+    ) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         if running.incarnation != incarnation {
             return;

@@ -50,7 +50,11 @@ impl<P: Program> World<P> {
     ///
     /// # Errors
     /// Returns an error if the same filter is already active.
-    pub fn intercept(&mut self, filter: MessageFilter, action: Interception) -> Result<(), FaultError> {
+    pub fn intercept(
+        &mut self,
+        filter: MessageFilter,
+        action: Interception,
+    ) -> Result<(), FaultError> {
         if self.interceptors.contains_key(&filter) {
             return Err(FaultError::TrapIsSet);
         }

@@ -7,7 +7,7 @@ use crate::network::ports::PortService;
 use crate::network::{NodeNo, Site};
 use crate::world::LinkEvent;
 use crate::world::disk::{DiskConfig, DurationModel, VirtualDisk};
-use crate::world::event::{WorldEvent, Incarnation, ProcessTimer};
+use crate::world::event::{Incarnation, ProcessTimer, WorldEvent};
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::{Busy, Machine, ProcessInput, RunningProcess};
 use crate::world::setup::NodeSetup;

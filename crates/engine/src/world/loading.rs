@@ -16,7 +16,10 @@ impl<P: Program> RunningProcess<P> {
             return None;
         }
         if self.is_blocked() {
-            return self.inbox.iter().position(|pending| self.accepts_while_blocked(&pending.input));
+            return self
+                .inbox
+                .iter()
+                .position(|pending| self.accepts_while_blocked(&pending.input));
         }
         if self.program.takes_in_peers() {
             return Some(0);

@@ -1,7 +1,7 @@
 //! Measurement and enforcement of the [memory budget](sim_node::effect::memory).
 
 use crate::network::message::Message;
-use crate::world::event::{WorldEvent, LinkEvent};
+use crate::world::event::{LinkEvent, WorldEvent};
 use crate::world::machine::ProcessInput;
 use crate::world::{ClientOwner, Program, World};
 use sim_node::effect::LinkId;
@@ -14,9 +14,13 @@ use sim_store::resp3::Reply;
 pub(super) enum OverrunPolicy {
     Continue,
     /// Stop the run once the ledger's refusal count exceeds this value.
-    Stop { refusals: u64 },
+    Stop {
+        refusals: u64,
+    },
     /// The run has stopped, and this is the event budget to restore if it resumes.
-    Stopped { event_budget: u64 },
+    Stopped {
+        event_budget: u64,
+    },
 }
 
 impl<P: Program> World<P> {

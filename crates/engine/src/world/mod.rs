@@ -9,6 +9,7 @@
 //! activity is only visible through [`observe`], [`stats`] and the [`fingerprint`].
 
 mod addresses;
+mod box_pool;
 mod calls;
 pub mod clients;
 pub mod disk;
@@ -20,6 +21,7 @@ mod faults;
 pub mod fingerprint;
 pub mod formation;
 mod inputs;
+pub mod interception;
 pub mod lane;
 mod lifecycle;
 mod links;
@@ -35,10 +37,8 @@ pub mod schedule;
 pub mod served;
 mod settled;
 pub mod setup;
-mod box_pool;
 pub mod stats;
 mod storage;
-pub mod interception;
 pub mod view;
 
 #[cfg(test)]
@@ -48,12 +48,14 @@ use std::collections::BTreeMap;
 
 pub use crate::network::graph;
 pub use crate::network::{NodeNo, Site};
-pub use crate::world::clients::{ClientEvent, ClientNo, ClientOwner, ClientNotification, ToolNo, WorkloadClient};
+pub use crate::world::clients::{
+    ClientEvent, ClientNo, ClientNotification, ClientOwner, ToolNo, WorkloadClient,
+};
 pub use crate::world::error::{BudgetSpent, FaultError};
 pub use crate::world::fault::Fault;
 pub use crate::world::formation::{Formation, FormedMaster, Start};
 pub use crate::world::machine::ProcessStatus;
-pub use crate::world::observe::{Observer, Record, Wants, RecordPayload};
+pub use crate::world::observe::{Observer, Record, RecordPayload, Wants};
 pub use crate::world::program::Program;
 pub use crate::world::setup::{NodeSetup, Setup};
 pub use crate::world::stats::Stats;
@@ -61,10 +63,12 @@ pub use crate::world::view::View;
 
 use crate::network::Network;
 use crate::network::graph::Paths;
+use crate::world::box_pool::BoxPool;
 use crate::world::clients::OpenClients;
 use crate::world::disk::DiskConfig;
-use crate::world::event::{WorldEvent, Incarnation, LinkEvent, QueuedEvent};
-use crate::world::fingerprint::{Fingerprint, ExternalTag};
+use crate::world::event::{Incarnation, LinkEvent, QueuedEvent, WorldEvent};
+use crate::world::fingerprint::{ExternalTag, Fingerprint};
+use crate::world::interception::Interceptors;
 use crate::world::lane::Lane;
 use crate::world::machine::Machine;
 use crate::world::memory::OverrunPolicy;
@@ -72,9 +76,7 @@ use crate::world::observe::Observers;
 use crate::world::points::Armed;
 use crate::world::queue::{EventId, EventKey, Queue};
 use crate::world::remote::RemoteServers;
-use crate::world::box_pool::BoxPool;
 use crate::world::storage::{SlowDisk, Snapshot};
-use crate::world::interception::Interceptors;
 use sim_node::Node;
 use sim_node::effect::memory::MemoryLedger;
 use sim_node::effect::{LinkId, Outbox};
@@ -148,14 +150,17 @@ impl<P: Program> World<P> {
         let ips = setup.nodes.iter().map(|node_setup| node_setup.ip);
         let mut network = Network::new(setup.network, seed, ips);
         for (node, node_setup) in (0..count).map(NodeNo).zip(&setup.nodes) {
-            for port in [node_setup.config.port, node_setup.config.port.saturating_add(Endpoint::BUS_PORT_OFFSET)]
-            {
+            for port in [
+                node_setup.config.port,
+                node_setup.config.port.saturating_add(Endpoint::BUS_PORT_OFFSET),
+            ] {
                 network.ports_mut().claim(node_setup.ip, port, node);
             }
         }
         let disk_config = setup.disks;
         let machines = (0..).zip(setup.nodes);
-        let machines = machines.map(|(node, node_setup)| Machine::new(seed, node, node_setup, disk_config));
+        let machines =
+            machines.map(|(node, node_setup)| Machine::new(seed, node, node_setup, disk_config));
         let mut world = World {
             seed,
             start: setup.start,

@@ -18,8 +18,8 @@ use crate::network::message::Kind;
 use crate::network::{NodeNo, Site};
 use crate::world::clients::{ClientEvent, ClientNo};
 pub use crate::world::fault::Fault;
+use crate::world::interception::{Interception, MessageFilter};
 use crate::world::queue::EventId;
-use crate::world::interception::{MessageFilter, Interception};
 use sim_node::config::Mode;
 use sim_node::effect::{Exit, LinkId, LinkLoss, Notice};
 use sim_node::wire::packet::Packet;
@@ -109,8 +109,12 @@ impl Wants {
     pub fn covers(&self, what: &RecordPayload<'_>) -> bool {
         match what {
             RecordPayload::Log { level, .. } => self.log.is_some_and(|lowest| *level >= lowest),
-            RecordPayload::Sent { .. } | RecordPayload::Delivered { .. } | RecordPayload::Lost { .. } => self.packets,
-            RecordPayload::Connecting { .. } | RecordPayload::LinkUp { .. } | RecordPayload::LinkDown { .. } => self.links,
+            RecordPayload::Sent { .. }
+            | RecordPayload::Delivered { .. }
+            | RecordPayload::Lost { .. } => self.packets,
+            RecordPayload::Connecting { .. }
+            | RecordPayload::LinkUp { .. }
+            | RecordPayload::LinkDown { .. } => self.links,
             RecordPayload::Started { .. }
             | RecordPayload::Crashed { .. }
             | RecordPayload::Ended { .. }
@@ -213,9 +217,7 @@ pub enum RecordPayload<'a> {
     },
     /// A process received SIGSEGV, either as a fault or from `DEBUG SEGFAULT`, and stopped
     /// responding.
-    Crashed {
-        node: NodeNo,
-    },
+    Crashed { node: NodeNo },
     /// A process exited.
     Ended {
         node: NodeNo,
@@ -228,10 +230,7 @@ pub enum RecordPayload<'a> {
     /// A message matched an interception rule.
     Trapped(MessageFilter, Interception),
     /// A node reported a protocol event or a view change.
-    Notice {
-        node: NodeNo,
-        notice: Notice,
-    },
+    Notice { node: NodeNo, notice: Notice },
     /// A node received a command.
     Command {
         node: NodeNo,
@@ -248,21 +247,12 @@ pub enum RecordPayload<'a> {
         reply: &'a Reply,
     },
     /// A client started connecting.
-    ClientDials {
-        client: ClientNo,
-        to: SocketAddr,
-    },
+    ClientDials { client: ClientNo, to: SocketAddr },
     /// A client sent a command. The record's cause is the event that the client was reacting to.
-    ClientSends {
-        client: ClientNo,
-        args: &'a Args,
-    },
+    ClientSends { client: ClientNo, args: &'a Args },
     /// A client received a reply or a change of connection state. The record's cause is the event
     /// that sent it.
-    ClientHears {
-        client: ClientNo,
-        event: &'a ClientEvent,
-    },
+    ClientHears { client: ClientNo, event: &'a ClientEvent },
     /// A node wrote its nodes.conf.
     Saved {
         node: NodeNo,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
-use crate::world::{Fault, View, RecordPayload};
+use crate::world::{Fault, RecordPayload, View};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
 use sim_store::slot::{SLOTS, SlotSet};
@@ -24,8 +24,13 @@ pub fn served(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
     for (node, node_view) in view.nodes() {
         let pause = node_view.timing().failover_pause().span();
         let is_paused = paused.get(&node).is_some_and(|&since| now < since + pause);
-        if node_view.is_responsive() && node_view.state_ok() && !is_paused && node_view.role() == NodeRole::Master {
-            let own = node_view.slots().runs().iter().filter(|run| Some(run.owner) == node_view.name());
+        if node_view.is_responsive()
+            && node_view.state_ok()
+            && !is_paused
+            && node_view.role() == NodeRole::Master
+        {
+            let own =
+                node_view.slots().runs().iter().filter(|run| Some(run.owner) == node_view.name());
             own.for_each(|run| served.insert_run(run.first, run.last));
         }
     }
@@ -44,7 +49,9 @@ impl View {
 pub fn may_change(what: &RecordPayload<'_>) -> bool {
     match what {
         RecordPayload::Fault(fault) => matches!(fault, Fault::Pause(_) | Fault::Resume(_)),
-        RecordPayload::Started { .. } | RecordPayload::Crashed { .. } | RecordPayload::Ended { .. } => true,
+        RecordPayload::Started { .. }
+        | RecordPayload::Crashed { .. }
+        | RecordPayload::Ended { .. } => true,
         RecordPayload::Notice { notice, .. } => matches!(
             notice,
             Notice::State { .. }

@@ -81,9 +81,13 @@ impl<P: Program> World<P> {
         let link = self.open_connection(replica, master, Kind::Replication);
         let end = self.network.link_end(link.other());
         let replica_config = self.machines[replica.index()].setup.config.clone();
-        let sent = self.call_and_execute(master, |program, ctx| program.settle_replica(&end, &replica_config, ctx));
+        let sent = self.call_and_execute(master, |program, ctx| {
+            program.settle_replica(&end, &replica_config, ctx)
+        });
         if let Some(sent) = sent.flatten() {
-            self.call_and_execute(replica, |program, ctx| program.settle_upstream(link, &sent, ctx));
+            self.call_and_execute(replica, |program, ctx| {
+                program.settle_upstream(link, &sent, ctx)
+            });
         }
     }
 
@@ -108,7 +112,11 @@ impl<P: Program> World<P> {
     }
 
     /// Calls a function on a node's program and executes the resulting effects.
-    fn call_and_execute<T>(&mut self, node: NodeNo, action: impl FnOnce(&mut P, &mut Ctx<'_>) -> T) -> Option<T> {
+    fn call_and_execute<T>(
+        &mut self,
+        node: NodeNo,
+        action: impl FnOnce(&mut P, &mut Ctx<'_>) -> T,
+    ) -> Option<T> {
         let answer = self.with_program(node, action);
         self.execute_effects(node);
         answer

@@ -44,7 +44,9 @@ impl<P: Program> World<P> {
         self.begin_fault(&Fault::SlowDisk(node, takes));
         match takes {
             Span::ZERO => self.slow_disks.remove(&node),
-            takes => self.slow_disks.insert(node, SlowDisk { sync_latency: takes, has_blocked: false }),
+            takes => {
+                self.slow_disks.insert(node, SlowDisk { sync_latency: takes, has_blocked: false })
+            }
         };
         Ok(())
     }

@@ -40,7 +40,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use smallvec::SmallVec;
 
 use crate::network::NodeNo;
-use crate::world::observe::{Fault, Observer, Record, Wants, RecordPayload};
+use crate::world::observe::{Fault, Observer, Record, RecordPayload, Wants};
 use sim_node::config::Mode;
 use sim_node::effect::notice::{NodeRole, Notice, Settings};
 use sim_node::wire::packet::Epoch;

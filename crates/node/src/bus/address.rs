@@ -136,7 +136,10 @@ mod tests {
         lab.node(0).config.announce_port = 9_000;
         let ping = lab.message(0, MessageType::Ping);
         assert_eq!(lab.ids.endpoint(ping.endpoint).port, 9_000);
-        assert!(lab.line(0, 0).contains(":7000@17000"), "the node's own listing entry should not change");
+        assert!(
+            lab.line(0, 0).contains(":7000@17000"),
+            "the node's own listing entry should not change"
+        );
     }
 
     #[test]
@@ -165,13 +168,19 @@ mod tests {
         let mut lab = Lab::alone(2);
         lab.node(1).config.announce_ip = Some(ip(9));
         lab.run(100);
-        assert!(lab.line(1, 1).contains(" 10.0.0.10:7000@17000 "), "the first cron run should apply it (§7.1)");
+        assert!(
+            lab.line(1, 1).contains(" 10.0.0.10:7000@17000 "),
+            "the first cron run should apply it (§7.1)"
+        );
         lab.act(0, |node, ctx| node.bus.start_handshake(ctx, endpoint(1)));
         lab.run(100);
         assert!(lab.line(1, 1).contains(" 10.0.0.10:7000@17000 "));
         lab.node(1).config.announce_ip = None;
         lab.run(100);
-        assert!(lab.line(1, 1).contains(" :7000@17000 "), "the address should be unknown again (§7.1)");
+        assert!(
+            lab.line(1, 1).contains(" :7000@17000 "),
+            "the address should be unknown again (§7.1)"
+        );
     }
 
     #[test]

@@ -65,7 +65,12 @@ impl Bus {
 
     /// Returns a failed master that owns one of the claimed slots at the same config epoch as the
     /// sender (`dead-owners-are-told-of`).
-    fn failed_owner_at_same_epoch(&self, sender: PeerIx, packet: &Packet, slots: &SlotSet) -> Option<PeerIx> {
+    fn failed_owner_at_same_epoch(
+        &self,
+        sender: PeerIx,
+        packet: &Packet,
+        slots: &SlotSet,
+    ) -> Option<PeerIx> {
         let enabled = self.rules.version.has(Rule::DeadOwnersAreToldOf);
         if !enabled || !self.table.flags(sender).is_master() {
             return None;
@@ -121,7 +126,8 @@ impl Bus {
             }
             let is_mine = owner == Some(self.myself);
             let from_my_shard = owner == my_shard;
-            let can_move_range = self.slots.importing.is_empty() && (!is_mine || self.imported.is_empty());
+            let can_move_range =
+                self.slots.importing.is_empty() && (!is_mine || self.imported.is_empty());
             if !is_kept && can_move_range {
                 let slots = first.up_to(last).len() as u16;
                 rebound.from_my_shard += if from_my_shard { slots } else { 0 };
@@ -188,7 +194,9 @@ impl Bus {
     fn correct_claim(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
         let foreign = packet.slots.without(&self.table.peer(sender).slots);
         let newer = self.newer_owner(&foreign, packet.config_epoch).map(|(_, owner)| owner);
-        let Some(owner) = newer.or_else(|| self.failed_owner_at_same_epoch(sender, packet, &foreign)) else {
+        let Some(owner) =
+            newer.or_else(|| self.failed_owner_at_same_epoch(sender, packet, &foreign))
+        else {
             return;
         };
         let by = self.id_of(ctx.ids, sender);
@@ -237,7 +245,12 @@ impl Bus {
     }
 
     /// Logs slots that moved to another shard and clears their migrating state.
-    fn log_moved_slots(&mut self, ctx: &mut BusCtx<'_>, to: PeerIx, moved: &[(Slot, Slot, PeerIx)]) {
+    fn log_moved_slots(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        to: PeerIx,
+        moved: &[(Slot, Slot, PeerIx)],
+    ) {
         let in_ranges = LOGS_SLOT_RANGES.is_in(self.rules.version.release());
         let (id, shard) = self.id_and_shard(ctx.ids, to);
         for &(first, last, owner) in moved {

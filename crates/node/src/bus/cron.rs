@@ -342,11 +342,17 @@ mod tests {
         let link = lab.node(0).bus.table.link(peer);
         let waited = lab.run_until(5_000, |lab| lab.node(0).bus.table.link(peer).is_none());
         let age = lab.now.millis() - lab.node(0).bus.table.ping_sent(peer);
-        assert!((501..=601).contains(&age.0), "closed {age} ms after the ping, {waited} ms after the partition");
+        assert!(
+            (501..=601).contains(&age.0),
+            "closed {age} ms after the ping, {waited} ms after the partition"
+        );
         lab.run(100);
         assert!(lab.node(0).bus.table.link(peer).is_some_and(|new| Some(new) != link));
         let waited = lab.run_until(5_000, |lab| lab.node(0).bus.table.link(peer).is_none());
-        assert!((1_000..1_102).contains(&waited), "the link should be recycled at most once per timeout, but took {waited} ms");
+        assert!(
+            (1_000..1_102).contains(&waited),
+            "the link should be recycled at most once per timeout, but took {waited} ms"
+        );
     }
 
     #[test]
@@ -440,7 +446,10 @@ mod tests {
         bus.table.set_pong_received(young, Millis(2_000));
         let picks: Vec<Option<PeerIx>> = (0..500).map(|_| bus.pick_ping_target()).collect();
         let count = |peer| picks.iter().filter(|&&pick| pick == peer).count();
-        assert!(count(Some(old)) > 3 * count(Some(young)), "the oldest peer should usually be among the five samples");
+        assert!(
+            count(Some(old)) > 3 * count(Some(young)),
+            "the oldest peer should usually be among the five samples"
+        );
         bus.table.set_ping_sent(old, Millis(5));
         let picks: Vec<Option<PeerIx>> = (0..500).map(|_| bus.pick_ping_target()).collect();
         assert!(!picks.contains(&Some(old)), "a peer with a pending ping should be skipped");
@@ -470,7 +479,10 @@ mod tests {
         assert!(lab.saves.contains(&(1, false)));
         let ping = lab.message(1, MessageType::Ping);
         lab.deliver(0, 1, &ping);
-        assert!(lab.line(0, 1).contains(" slave,nofailover "), "peers should copy the flag (§5.6.1)");
+        assert!(
+            lab.line(0, 1).contains(" slave,nofailover "),
+            "peers should copy the flag (§5.6.1)"
+        );
         lab.node(1).config.replica_no_failover = false;
         lab.run(100);
         let ping = lab.message(1, MessageType::Ping);

@@ -129,7 +129,11 @@ impl Bus {
 
 /// Writes the message counters for one direction. Zero counters are omitted, except for the total
 /// (§10.1).
-fn write_counters(out: &mut String, direction: &str, counters: &[u64; COUNTERS.len()]) -> fmt::Result {
+fn write_counters(
+    out: &mut String,
+    direction: &str,
+    counters: &[u64; COUNTERS.len()],
+) -> fmt::Result {
     for (name, &count) in COUNTERS.iter().zip(counters) {
         if count > 0 {
             write!(out, "cluster_stats_messages_{name}_{direction}:{count}\r\n")?;

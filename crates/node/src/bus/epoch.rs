@@ -50,7 +50,9 @@ impl Bus {
     /// Returns true if the epoch changed (`clusterBumpConfigEpochWithoutConsensus`, §2.8.2).
     pub(crate) fn bump_epoch_without_consensus(&mut self, ctx: &mut BusCtx<'_>) -> bool {
         let my_epoch = self.table.peer(self.myself).config_epoch;
-        if my_epoch != Epoch(0) && my_epoch == self.max_epoch() || self.replica_election_pending(ctx) {
+        if my_epoch != Epoch(0) && my_epoch == self.max_epoch()
+            || self.replica_election_pending(ctx)
+        {
             return false;
         }
         let epoch = self.take_next_epoch(ctx);
@@ -65,7 +67,8 @@ impl Bus {
     /// Returns true if one of this node's replicas has requested votes and may be about to win, or
     /// may already have won unnoticed (`elections-come-first`).
     fn replica_election_pending(&self, ctx: &BusCtx<'_>) -> bool {
-        let Some((replica, requested_at)) = self.replica_vote_request.filter(|_| self.is_master()) else {
+        let Some((replica, requested_at)) = self.replica_vote_request.filter(|_| self.is_master())
+        else {
             return false;
         };
         let expiry = requested_at + ctx.config.timing().election_timeout();
@@ -219,7 +222,11 @@ mod tests {
         lab.isolate(0);
         let ping = lab.message(0, MessageType::Ping);
         lab.deliver(1, 0, &ping);
-        assert_eq!(lab.node(1).bus.current_epoch, Epoch(2), "the node with the greater ID should keep its epoch");
+        assert_eq!(
+            lab.node(1).bus.current_epoch,
+            Epoch(2),
+            "the node with the greater ID should keep its epoch"
+        );
         lab.clear_records();
         let ping = lab.message(1, MessageType::Ping);
         lab.deliver(0, 1, &ping);
@@ -265,6 +272,10 @@ mod tests {
         lab.node(3).bus.table.peer_mut(me).config_epoch = Epoch(9);
         assert!(lab.node(3).bus.info_text().contains("cluster_my_epoch:1\r\n"));
         assert_eq!(lab.message(3, MessageType::Ping).config_epoch, Epoch(1));
-        assert_eq!(lab.node(3).bus.max_epoch(), Epoch(9), "the replica's own epoch should count towards the maximum");
+        assert_eq!(
+            lab.node(3).bus.max_epoch(),
+            Epoch(9),
+            "the replica's own epoch should count towards the maximum"
+        );
     }
 }

@@ -79,7 +79,8 @@ impl Bus {
         should_drop: impl Fn(&FailReport) -> bool,
     ) -> bool {
         if ctx.out.beliefs {
-            for report in self.table.fail_reports(about).iter().filter(|report| should_drop(report)) {
+            for report in self.table.fail_reports(about).iter().filter(|report| should_drop(report))
+            {
                 let (about, by) = (self.table.node(about), self.table.node(report.reporter));
                 ctx.out.view_notice(|| Notice::ReportOver { about, by });
             }
@@ -201,7 +202,10 @@ impl Bus {
     /// as failing (`markNodeAsFailingIfNeeded`, §6.3).
     fn mark_failing_if_needed(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         let flags = self.table.flags(ix);
-        if !flags.any(Flags::PFAIL) || flags.any(Flags::FAIL) || self.is_barred_from_marking_fail(ctx) {
+        if !flags.any(Flags::PFAIL)
+            || flags.any(Flags::FAIL)
+            || self.is_barred_from_marking_fail(ctx)
+        {
             return;
         }
         let counts_self = match self.rules.version.has(Rule::SlotOwnersReport) {

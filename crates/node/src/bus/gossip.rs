@@ -310,7 +310,11 @@ mod tests {
             node.bus.close_link(ctx, isolated);
         });
         let gossiped: BTreeSet<PeerIx> = (0..100).flat_map(|_| chosen(&mut lab, 0)).collect();
-        assert_eq!(gossiped, [lost, isolated].into(), "a slot owner should be gossiped even without a link");
+        assert_eq!(
+            gossiped,
+            [lost, isolated].into(),
+            "a slot owner should be gossiped even without a link"
+        );
         lab.node(0).bus.del_node_slots(isolated);
         let gossiped: BTreeSet<PeerIx> = (0..100).flat_map(|_| chosen(&mut lab, 0)).collect();
         assert_eq!(gossiped, [lost].into());
@@ -324,7 +328,10 @@ mod tests {
         lab.node(0).bus.table.set_flags(failing, Flags::FAIL);
         lab.node(0).bus.table.set_flags(suspected, Flags::PFAIL);
         let before: Vec<Vec<PeerIx>> = (0..50).map(|_| chosen(&mut lab, 0)).collect();
-        assert!(before.iter().all(|all| !all.contains(&suspected)), "PFAIL should not be gossiped before the next cron run");
+        assert!(
+            before.iter().all(|all| !all.contains(&suspected)),
+            "PFAIL should not be gossiped before the next cron run"
+        );
         assert!(before.iter().any(|all| all.contains(&failing)));
         assert!(before.iter().any(|all| !all.contains(&failing)));
         lab.node(0).bus.pfail_nodes = 1;
@@ -372,7 +379,11 @@ mod tests {
     fn gossip_advances_pong_time_5_9_2() {
         let (mut lab, _, now) = quiet();
         assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now - 5), Millis((now - 5) * 1_000));
-        assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now - 9), Millis((now - 5) * 1_000), "the pong time should not go backwards");
+        assert_eq!(
+            gossip_pong(&mut lab, Flags::MASTER, now - 9),
+            Millis((now - 5) * 1_000),
+            "the pong time should not go backwards"
+        );
         assert_eq!(gossip_pong(&mut lab, Flags::MASTER, now), Millis(now * 1_000));
     }
 

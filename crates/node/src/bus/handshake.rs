@@ -215,7 +215,11 @@ mod tests {
         meet(&mut lab, 0, 0);
         lab.run(250);
         assert_eq!(lab.node(0).bus.table.len(), 1);
-        assert_eq!(lab.node(0).bus.current_epoch, Epoch(0), "a node should not collide with itself");
+        assert_eq!(
+            lab.node(0).bus.current_epoch,
+            Epoch(0),
+            "a node should not collide with itself"
+        );
     }
 
     #[test]
@@ -322,7 +326,11 @@ mod tests {
         lab.run(50);
         lab.clear_records();
         meet(&mut lab, 0, 1);
-        assert_eq!(lab.count(0, 1, MessageType::Meet), 0, "MEET should not be sent before the cron runs");
+        assert_eq!(
+            lab.count(0, 1, MessageType::Meet),
+            0,
+            "MEET should not be sent before the cron runs"
+        );
         lab.run(101);
         let first = lab.sent.iter().find(|sent| (sent.from, sent.to) == (0, 1)).unwrap();
         assert_eq!(first.packet.kind, MessageType::Meet);

@@ -112,7 +112,10 @@ mod tests {
         assert!(lab.line(0, 1).contains(" connected "));
         lab.run(1_600);
         let peer = lab.peer(0, 1);
-        assert!(!lab.node(0).bus.table.ping_sent(peer).is_never(), "a connecting link should be pinged (15.2)");
+        assert!(
+            !lab.node(0).bus.table.ping_sent(peer).is_never(),
+            "a connecting link should be pinged (15.2)"
+        );
     }
 
     #[test]

@@ -402,9 +402,13 @@ impl fmt::Display for CantFailoverReason {
                 "Disconnected from master for longer than allowed. Please check the \
                  'cluster-replica-validity-factor' configuration option."
             }
-            CantFailoverReason::WaitingDelay => "Waiting the delay before I can start a new failover.",
+            CantFailoverReason::WaitingDelay => {
+                "Waiting the delay before I can start a new failover."
+            }
             CantFailoverReason::Expired => "Failover attempt expired.",
-            CantFailoverReason::WaitingVotes => "Waiting for votes, but majority still not reached.",
+            CantFailoverReason::WaitingVotes => {
+                "Waiting for votes, but majority still not reached."
+            }
         })
     }
 }

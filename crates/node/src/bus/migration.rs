@@ -81,7 +81,9 @@ impl Bus {
             return false;
         }
         let spares = self.replica_counts();
-        spares.orphaned > 0 && spares.max_replicas >= 2 && spares.own_master_replicas == spares.max_replicas
+        spares.orphaned > 0
+            && spares.max_replicas >= 2
+            && spares.own_master_replicas == spares.max_replicas
     }
 
     /// Migrates to an orphaned master if this replica is first in line

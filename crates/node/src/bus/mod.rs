@@ -33,7 +33,6 @@
 
 mod address;
 mod before_sleep;
-mod view_notices;
 mod bytes;
 mod claims;
 mod context;
@@ -47,11 +46,9 @@ mod gossip;
 mod handshake;
 mod host_names;
 mod inbound_links;
-#[cfg(test)]
-mod version_tests;
-mod log_lines;
 mod links;
 mod listing;
+mod log_lines;
 pub mod manual_failover;
 mod membership;
 mod migration;
@@ -68,6 +65,9 @@ mod slot_commands;
 mod slots;
 mod state;
 mod todo;
+#[cfg(test)]
+mod version_tests;
+mod view_notices;
 mod vote;
 
 #[cfg(test)]
@@ -90,7 +90,6 @@ use sim_store::time::Millis;
 
 pub use crate::table::GossipScratch;
 pub use address::Announced;
-pub use view_notices::PublishedView;
 pub(crate) use context::{BusCtx, BusStep, Decision, ReplicationStatus};
 pub use formed::FormedCluster;
 pub use inbound_links::InboundLinks;
@@ -104,6 +103,7 @@ pub(crate) use slot_commands::SlotAction;
 pub use slots::SlotMap;
 pub use state::MasterCountCache;
 pub use todo::Todo;
+pub use view_notices::PublishedView;
 
 /// A node's view of the cluster, equivalent to `clusterState` in Redis (§2.6).
 #[derive(Debug, Clone)]

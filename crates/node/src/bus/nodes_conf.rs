@@ -165,7 +165,8 @@ impl NodesConf {
                 None => return Err(NodesConfError::Corrupted),
                 Some(word) if word.eq_ignore_ascii_case("vars") => conf.parse_vars(line)?,
                 Some(_) => {
-                    let seen_myself = conf.entries.iter().any(|entry| entry.flags.any(Flags::MYSELF));
+                    let seen_myself =
+                        conf.entries.iter().any(|entry| entry.flags.any(Flags::MYSELF));
                     conf.entries.push(NodesConfEntry::parse(line, seen_myself)?);
                 }
             }

@@ -263,8 +263,15 @@ mod tests {
         let recent = |time: Millis| !time.is_never() && now - time < Millis(10);
         assert!(recent(table.ping_sent(pinged)) && table.pong_received(pinged).is_never());
         assert!(recent(table.pong_received(answered)) && table.ping_sent(answered).is_never());
-        assert!(recent(table.history(answered).fail_time), "the FAIL time should restart (§12.3.4)");
-        assert_eq!(lab.node(0).bus.current_epoch.0, 2, "currentEpoch should be the highest epoch (§12.3.10)");
+        assert!(
+            recent(table.history(answered).fail_time),
+            "the FAIL time should restart (§12.3.4)"
+        );
+        assert_eq!(
+            lab.node(0).bus.current_epoch.0,
+            2,
+            "currentEpoch should be the highest epoch (§12.3.10)"
+        );
     }
 
     #[test]

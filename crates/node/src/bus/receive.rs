@@ -66,9 +66,7 @@ impl Bus {
             (MessageType::Update, Some(_), _) => self.receive_update(ctx, packet),
             (MessageType::AuthRequest, Some(sender), _) => self.vote(ctx, sender, packet),
             (MessageType::AuthAck, Some(sender), _) => self.vote_received(ctx, sender, packet),
-            (MessageType::MfStart, Some(sender), _) => {
-                self.receive_mfstart(ctx, end.id, sender)
-            }
+            (MessageType::MfStart, Some(sender), _) => self.receive_mfstart(ctx, end.id, sender),
             (MessageType::Publish, _, Body::Publish { channel, message }) => {
                 return Some(Publication::Global { channel, message });
             }
@@ -285,7 +283,11 @@ mod tests {
         assert_eq!(lab.saves, [(0, true)]);
         ping.config_epoch = Epoch(3);
         lab.deliver(0, 1, &ping);
-        assert_eq!(lab.node(0).bus.table.peer(peer).config_epoch, Epoch(40), "the epoch should never decrease");
+        assert_eq!(
+            lab.node(0).bus.table.peer(peer).config_epoch,
+            Epoch(40),
+            "the epoch should never decrease"
+        );
     }
 
     #[test]
@@ -300,7 +302,11 @@ mod tests {
         lab.deliver(0, 1, &ping);
         assert_eq!(lab.node(0).bus.current_epoch, Epoch(3));
         assert_eq!(lab.count(0, 1, MessageType::Pong), 1);
-        assert_eq!(lab.node(0).bus.received[0], before[0] + 1, "the packet should be counted (§5.1.1)");
+        assert_eq!(
+            lab.node(0).bus.received[0],
+            before[0] + 1,
+            "the packet should be counted (§5.1.1)"
+        );
     }
 
     #[test]
@@ -332,7 +338,11 @@ mod tests {
         assert_eq!(pong.packet.kind, MessageType::Pong);
         assert!(pong.packet.flags.is_master());
         assert_eq!(pong.packet.slots, crate::lab::share(0, 3));
-        assert_eq!(pong.packet.current_epoch, Epoch(3), "epochs should be updated before the reply (§5.1.5)");
+        assert_eq!(
+            pong.packet.current_epoch,
+            Epoch(3),
+            "epochs should be updated before the reply (§5.1.5)"
+        );
     }
 
     #[test]

@@ -258,7 +258,11 @@ mod tests {
         assert_eq!(lab.node(0).bus.table.ping_sent(peer), lab.now.millis());
         lab.run(5);
         lab.on_bus(0, |bus, ctx| bus.send_heartbeat(ctx, link, Some(peer), MessageType::Ping));
-        assert_eq!(lab.node(0).bus.table.ping_sent(peer), lab.now.millis(), "a new ping should overwrite the time");
+        assert_eq!(
+            lab.node(0).bus.table.ping_sent(peer),
+            lab.now.millis(),
+            "a new ping should overwrite the time"
+        );
     }
 
     #[test]
@@ -282,7 +286,11 @@ mod tests {
         let peer = lab.peer(0, 1);
         lab.node(0).bus.table.set_flags(peer, Flags::MEET);
         let gossiped = lab.node(0).bus.table.gossip_entry(peer).flags;
-        assert_eq!(gossiped, Flags::MASTER | Flags::MIGRATE_TO | Flags::MEET, "gossip should not have the MYSELF flag");
+        assert_eq!(
+            gossiped,
+            Flags::MASTER | Flags::MIGRATE_TO | Flags::MEET,
+            "gossip should not have the MYSELF flag"
+        );
     }
 
     #[test]

@@ -134,10 +134,12 @@ impl Bus {
         let (known, claimed_epoch) = (&self.table, packet.config_epoch);
         let drops_old = version.has(Rule::OldRolesAreDropped);
         let newest = known.peer(sender).config_epoch;
-        let newest = if drops_old { newest.max(known.peer(new_master).config_epoch) } else { newest };
+        let newest =
+            if drops_old { newest.max(known.peer(new_master).config_epoch) } else { newest };
         let is_old = newest > claimed_epoch;
         if is_old {
-            let line = BusLine::OldRole { by: node, shard: left, epoch: claimed_epoch, newer: newest };
+            let line =
+                BusLine::OldRole { by: node, shard: left, epoch: claimed_epoch, newer: newest };
             self.log(ctx, line);
         }
         if is_old && drops_old {

@@ -68,7 +68,12 @@ impl Bus {
 
     /// Abandons the running election if another node has a config epoch at least as high as the
     /// election's, since it can no longer be won.
-    pub(super) fn abandon_stale_election(&mut self, ctx: &mut BusCtx<'_>, rival: PeerIx, newer: Epoch) {
+    pub(super) fn abandon_stale_election(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        rival: PeerIx,
+        newer: Epoch,
+    ) {
         if !self.rules.version.has(Rule::ElectionsRestart) {
             return;
         }

@@ -258,7 +258,8 @@ mod tests {
     fn half_of_the_masters_is_a_minority_6_6() {
         let with_defect = [(4, Defect::HalfIsAMajority), (3, Defect::MinoritiesServe)];
         let without_defect = with_defect.map(|(masters, _)| (masters, None));
-        for (masters, defect) in without_defect.into_iter().chain(with_defect.map(|(m, defect)| (m, Some(defect))))
+        for (masters, defect) in
+            without_defect.into_iter().chain(with_defect.map(|(m, defect)| (m, Some(defect))))
         {
             let mut lab = Lab::formed(masters, 0, 3_000);
             lab.run(3_000);

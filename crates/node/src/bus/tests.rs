@@ -188,7 +188,10 @@ fn protocol_timestamps_use_uncached_clock_0_3_1() {
     lab.run(3_050);
     let peer = lab.peer(0, 1);
     let now = lab.now.millis();
-    assert!(lab.node(0).process.cached_time < now, "the cached clock should date from the last cron run");
+    assert!(
+        lab.node(0).process.cached_time < now,
+        "the cached clock should date from the last cron run"
+    );
     lab.node(0).bus.table.set_ping_sent(peer, now);
     let pong = lab.message(1, MessageType::Pong);
     lab.deliver_as_reply(0, 1, &pong);

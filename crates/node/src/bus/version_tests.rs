@@ -286,5 +286,7 @@ fn valkey_reset_creates_new_shard() {
     lab.ask(1, "CLUSTER RESET");
     assert!(shard(&mut lab).is_some() && shard(&mut lab) != before);
     let logged = |start: &str| lab.lines.iter().any(|line| line.text.starts_with(start));
-    assert!(logged("Cluster reset (user request from 'id=") && logged("Moving myself to a new shard "));
+    assert!(
+        logged("Cluster reset (user request from 'id=") && logged("Moving myself to a new shard ")
+    );
 }

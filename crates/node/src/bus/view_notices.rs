@@ -36,7 +36,12 @@ impl Bus {
     /// Returns true if observers are up to date. This is the fast path, since most inputs leave the
     /// view unchanged.
     #[inline]
-    pub(crate) fn is_view_published(&self, ctx: &Ctx<'_>, config: &Config, master_link: bool) -> bool {
+    pub(crate) fn is_view_published(
+        &self,
+        ctx: &Ctx<'_>,
+        config: &Config,
+        master_link: bool,
+    ) -> bool {
         let Some(published) = &self.told else { return false };
         !ctx.out.has_told
             && !published.batch_open

@@ -373,7 +373,11 @@ mod tests {
         lab.boot(1);
         let master = lab.peer(1, 0);
         assert_eq!(lab.node(1).bus.last_vote_epoch, Epoch(9), "lastVoteEpoch should be persisted");
-        assert_eq!(lab.node(1).bus.table.history(master).voted_time, Millis::NEVER, "voted_time should not be persisted");
+        assert_eq!(
+            lab.node(1).bus.table.history(master).voted_time,
+            Millis::NEVER,
+            "voted_time should not be persisted"
+        );
         request.current_epoch = Epoch(9);
         lab.node(1).bus.current_epoch = Epoch(9);
         assert_eq!(ask(&mut lab, &request), denied("already voted for epoch 9"));

@@ -111,7 +111,11 @@ mod tests {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.ask(0, "CONFIG SET maxclients 5");
         assert_eq!(lab.node(0).cluster_connections(), 4);
-        assert_eq!(accept(&mut lab, OTHER).len(), 2, "four bus links and one client reach the limit");
+        assert_eq!(
+            accept(&mut lab, OTHER).len(),
+            2,
+            "four bus links and one client reach the limit"
+        );
         lab.ask(0, "CONFIG SET maxclients 1");
         lab.kill(1);
         lab.boot(1);
@@ -133,7 +137,9 @@ mod tests {
             let own = lab.lines.iter().filter(|line| line.level == level);
             own.map(|line| line.text.clone()).collect::<Vec<_>>()
         };
-        let [accepted, closed, keys] = &logged(Level::Verbose)[..] else { panic!("{:?}", lab.lines) };
+        let [accepted, closed, keys] = &logged(Level::Verbose)[..] else {
+            panic!("{:?}", lab.lines)
+        };
         assert!(accepted.starts_with("Accepted 127.0.0.1:"), "{accepted}");
         assert_eq!(closed, "Client closed connection");
         assert_eq!(keys, "DB 0: 1 keys (0 volatile) in 4 slots HT.");

@@ -9,7 +9,7 @@ use crate::clients::pubsub::{self, Subscriptions};
 use crate::clients::slot_traffic::SlotTraffics;
 use crate::clients::tracking::{ClientTracking, TrackedKeys};
 use crate::effect::LinkId;
-use sim_store::commands::blocking::{KeyWait, ListPop, StreamReadRequest, SortedSetPop};
+use sim_store::commands::blocking::{KeyWait, ListPop, SortedSetPop, StreamReadRequest};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::resp::Args;
 use sim_store::rules::version::Release;

@@ -6,7 +6,7 @@
 
 use crate::Node;
 use crate::clients::client::ClientFlags;
-use crate::clients::command::{Spec, CommandFlags, is_about_shard_channels, transaction};
+use crate::clients::command::{CommandFlags, Spec, is_about_shard_channels, transaction};
 use crate::clients::endpoint::EndpointKind;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
@@ -400,7 +400,11 @@ mod tests {
         assert_eq!(reply_text(&mut lab, 1, "SET {b} v"), moved, "not NOREPLICAS");
         lab.ask(1, "CLIENT PAUSE 100000 WRITE");
         assert_eq!(reply_text(&mut lab, 1, "SET {b} v"), moved, "the redirect is not paused");
-        assert_eq!(reply_text(&mut lab, 1, "PING"), "PONG", "keyless commands are never redirected");
+        assert_eq!(
+            reply_text(&mut lab, 1, "PING"),
+            "PONG",
+            "keyless commands are never redirected"
+        );
     }
 
     #[test]

@@ -75,7 +75,9 @@ impl Node {
             CommandOutcome::Reply(Reply::Array(replies)) if spec.name == "exec" => {
                 transaction_bytes(replies)
             }
-            CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => reply_bytes(reply),
+            CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => {
+                reply_bytes(reply)
+            }
             CommandOutcome::Replies(replies) => replies.iter().map(reply_bytes).sum(),
             CommandOutcome::Blocked(_) | CommandOutcome::Migrating(_) => 0,
         };

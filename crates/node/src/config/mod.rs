@@ -8,8 +8,8 @@
 //! and `CONFIG SET` both go through [`Config::set`].
 
 mod directive;
-mod newer_directives;
 mod migration;
+mod newer_directives;
 pub mod rewrite;
 pub mod setting;
 mod table;
@@ -248,7 +248,8 @@ impl Config {
             self.kept.insert(later.name, setting.to_string());
             return Ok(());
         }
-        let directive = find(name).filter(|it| !self.is_removed(it)).ok_or_else(|| missing(name))?;
+        let directive =
+            find(name).filter(|it| !self.is_removed(it)).ok_or_else(|| missing(name))?;
         let setting =
             directive.kind.parse(value).map_err(|wrong| refused(directive.name, wrong))?;
         directive.set(self, setting);
@@ -283,7 +284,8 @@ impl Config {
     pub fn matching(&self, pattern: &[u8]) -> Vec<(&'static str, String)> {
         let is_match = |name: &str| glob::matches_ignoring_case(pattern, name.as_bytes());
         let shows_file = SHOWS_CLUSTER_CONFIG_FILE.is_in(self.version.release());
-        let later = newer_directives::known_to(self.version.release()).filter(|later| is_match(later.name));
+        let later =
+            newer_directives::known_to(self.version.release()).filter(|later| is_match(later.name));
         directives()
             .filter(|directive| {
                 !directive.hidden || shows_file && directive.name == "cluster-config-file"
@@ -393,7 +395,11 @@ mod tests {
             assert!(matches!(error, ConfigError::NotModelled(_)), "{error}");
         }
         config.set("list-max-ziplist-entries", "512").unwrap();
-        assert_eq!(config.matching(b"list-max-ziplist-e*"), [], "the directive is obsolete since Redis 3.2");
+        assert_eq!(
+            config.matching(b"list-max-ziplist-e*"),
+            [],
+            "the directive is obsolete since Redis 3.2"
+        );
     }
 
     #[test]

@@ -150,7 +150,8 @@ impl ConfFile {
     }
 
     fn finish(mut self) -> Vec<String> {
-        for (_, places) in self.unused_lines.iter().filter(|(name, _)| self.rewritten.contains(name.as_str()))
+        for (_, places) in
+            self.unused_lines.iter().filter(|(name, _)| self.rewritten.contains(name.as_str()))
         {
             for &at in places {
                 self.lines[at].clear();

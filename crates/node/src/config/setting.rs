@@ -126,7 +126,10 @@ impl SettingKind {
                 .find(|word| word.eq_ignore_ascii_case(text))
                 .map(|word| Setting::Text(word))
                 .ok_or_else(|| {
-                    redis_error(format!("argument must be one of the following: {}", words.join(", ")))
+                    redis_error(format!(
+                        "argument must be one of the following: {}",
+                        words.join(", ")
+                    ))
                 }),
             SettingKind::SavePoints => save_points(text).map(Setting::SavePoints),
             _ => self.check_text(text).map(|()| Setting::Text(text)),

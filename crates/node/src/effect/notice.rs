@@ -21,17 +21,11 @@ use sim_store::time::{Millis, Span};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Notice {
     /// A peer was flagged as PFAIL (§6.1).
-    Pfail {
-        about: NodeIx,
-        why: Suspicion,
-    },
+    Pfail { about: NodeIx, why: Suspicion },
     /// A PFAIL peer replied before it was marked as FAIL.
     PfailCleared(NodeIx),
     /// A peer was marked as FAIL (§6.3, §5.10).
-    Fail {
-        about: NodeIx,
-        by: FailEvidence,
-    },
+    Fail { about: NodeIx, by: FailEvidence },
     /// A peer's FAIL flag was cleared (§6.5).
     FailCleared(NodeIx),
     /// The cluster state changed (§6.6).
@@ -75,10 +69,7 @@ pub enum Notice {
         needed: u32,
     },
     /// This master granted its vote to a replica (§8.4).
-    Vote {
-        to: NodeIx,
-        epoch: Epoch,
-    },
+    Vote { to: NodeIx, epoch: Epoch },
     /// This master refused its vote to a replica (§8.4).
     VoteRefused {
         to: NodeIx,
@@ -146,15 +137,9 @@ pub enum Notice {
     /// A node was removed from the table (§2.5).
     Forgotten(NodeIx),
     /// The master `by` filed a new failure report about a node (§6.4).
-    Reported {
-        about: NodeIx,
-        by: NodeIx,
-    },
+    Reported { about: NodeIx, by: NodeIx },
     /// A failure report was withdrawn or expired (§6.4).
-    ReportOver {
-        about: NodeIx,
-        by: NodeIx,
-    },
+    ReportOver { about: NodeIx, by: NodeIx },
     /// A node's role changed.
     Role {
         /// The node, which may be the emitting node itself.
@@ -179,9 +164,7 @@ pub enum Notice {
     /// `currentEpoch` changed (§2.8).
     CurrentEpoch(Epoch),
     /// The replication link to the master went up or down (`master_link_status`, A.1).
-    MasterLink {
-        up: bool,
-    },
+    MasterLink { up: bool },
     /// The cluster-related configuration changed.
     Settings(Settings),
     /// The process was stopped or blocked for this long.
@@ -316,10 +299,7 @@ pub enum Coverage {
         masters: u32,
     },
     /// No majority of masters is reachable.
-    Minority {
-        reachable: u32,
-        masters: u32,
-    },
+    Minority { reachable: u32, masters: u32 },
     /// This many slots are unassigned.
     Unassigned(u16),
     /// The given node owns slots and is marked as FAIL.

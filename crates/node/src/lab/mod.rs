@@ -300,8 +300,14 @@ impl Lab {
     /// Delivers a packet on the sender's outbound link.
     pub(crate) fn deliver(&mut self, to: usize, from: usize, packet: &Packet) {
         let opened = |c: &LabConnection| c.up && c.opener == from && c.acceptor == to;
-        let number = self.connections.iter().find(|(_, c)| opened(c)).expect("the nodes should be connected").0;
-        let (_, end) = self.end(LinkId(*number as u32 * 2 + 1)).expect("the nodes should be connected");
+        let number = self
+            .connections
+            .iter()
+            .find(|(_, c)| opened(c))
+            .expect("the nodes should be connected")
+            .0;
+        let (_, end) =
+            self.end(LinkId(*number as u32 * 2 + 1)).expect("the nodes should be connected");
         self.input(to, Input::Packet(end, packet));
         self.settle();
     }
@@ -317,7 +323,11 @@ impl Lab {
     /// Returns the line for `about` in the `CLUSTER NODES` output of `node`.
     pub(crate) fn line(&mut self, node: usize, about: usize) -> String {
         let peer = self.peer(node, about);
-        self.nodes[node].as_ref().expect("the node should be running").bus.node_line(&self.ids, peer)
+        self.nodes[node]
+            .as_ref()
+            .expect("the node should be running")
+            .bus
+            .node_line(&self.ids, peer)
     }
 
     /// Clears the recorded log lines, packets, notices and saves.

@@ -176,7 +176,8 @@ impl Lab {
         let found = (0..self.nodes.len()).find(|&node| Some(ip(node)) == to.ip && right_port);
         let peer = peer.unwrap_or(PeerIx(0));
         let acceptor = found.unwrap_or(opener);
-        let connection = LabConnection { opener, peer, acceptor, up: false, is_replication: replicates };
+        let connection =
+            LabConnection { opener, peer, acceptor, up: false, is_replication: replicates };
         self.connections.insert(link.connection(), connection);
         if self.cut.contains(&(opener, acceptor)) || self.cut.contains(&(acceptor, opener)) {
             return;

@@ -13,7 +13,7 @@ use crate::Node;
 use crate::config::DisklessLoad;
 use crate::effect::{Ctx, Effect, Exit, LinkEnd, LinkId, LinkLoss};
 use crate::wire::replication::{Position, ReplMessage};
-use sim_store::keys::dump::{self, Dump, MEMORY_WHEN_CREATED, DumpOffset, MIN_SCHEDULED_DURATION};
+use sim_store::keys::dump::{self, Dump, DumpOffset, MEMORY_WHEN_CREATED, MIN_SCHEDULED_DURATION};
 use sim_store::keys::footprint::Footprint;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::rules::Since;

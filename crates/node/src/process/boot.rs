@@ -149,7 +149,11 @@ impl Node {
                 }
                 match self.config.mode {
                     Mode::Cluster => {
-                        self.enter(ctx, BootStage::ReadingNodesConf, stage_durations::READING_NODES_CONF);
+                        self.enter(
+                            ctx,
+                            BootStage::ReadingNodesConf,
+                            stage_durations::READING_NODES_CONF,
+                        );
                     }
                     Mode::Standalone => {
                         self.enter(ctx, BootStage::OpeningPorts, stage_durations::OPENING_PORTS)
@@ -433,7 +437,11 @@ mod tests {
         );
         lab.run(5_000);
         assert!(lab.saves.is_empty() && lab.node(0).cluster().is_none());
-        assert_eq!(lab.notices, [(0, Notice::Serving)], "a standalone server has no node ID or cluster state");
+        assert_eq!(
+            lab.notices,
+            [(0, Notice::Serving)],
+            "a standalone server has no node ID or cluster state"
+        );
     }
 
     #[test]

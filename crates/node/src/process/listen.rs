@@ -44,7 +44,9 @@ impl Config {
         let bind = self.get("bind").unwrap_or_default();
         let mut words = bind.split_whitespace().peekable();
         words.peek().is_none()
-            || words.any(|word| BindAddress::parse(optional(word).0).is_some_and(|bound| bound.matches(ip)))
+            || words.any(|word| {
+                BindAddress::parse(optional(word).0).is_some_and(|bound| bound.matches(ip))
+            })
     }
 
     /// Returns the `bind` addresses that the host with address `machine` does not have, each with a
@@ -54,7 +56,9 @@ impl Config {
         let foreign = bind.split_whitespace().filter_map(|word| {
             let (address, may_be_missing) = optional(word);
             match BindAddress::parse(address)? {
-                BindAddress::One(ip) if ip != machine && !ip.is_loopback() => Some((ip, may_be_missing)),
+                BindAddress::One(ip) if ip != machine && !ip.is_loopback() => {
+                    Some((ip, may_be_missing))
+                }
                 _ => None,
             }
         });

@@ -3,11 +3,11 @@
 mod boot;
 mod bus_driver;
 mod crash;
-pub(crate) mod shutdown_failover;
+mod idle_cron;
 mod listen;
 pub(crate) mod memory;
-mod idle_cron;
 pub mod server;
+pub(crate) mod shutdown_failover;
 
 use std::net::IpAddr;
 use std::sync::Arc;

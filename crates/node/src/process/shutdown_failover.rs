@@ -45,7 +45,9 @@ impl Node {
     /// Completes a pending failover shutdown if the replicas have caught up or the deadline has
     /// passed. Returns true if the process exits.
     pub(crate) fn exit_if_ready(&mut self, ctx: &mut Ctx<'_>) -> bool {
-        let Some(FailoverShutdown { until, what }) = self.server.failover_shutdown else { return false };
+        let Some(FailoverShutdown { until, what }) = self.server.failover_shutdown else {
+            return false;
+        };
         let written = self.replication.history.offset;
         let lags = self.replication.online().any(|replica| replica.acknowledged < written);
         if lags && ctx.now.millis() < until {

@@ -3,8 +3,8 @@
 use crate::Node;
 use crate::clients::command::client_list::{ClientLine, PeerKind, ephemeral_port, own_address};
 use crate::effect::LinkId;
-use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::downstream::Replica;
+use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::upstream::Upstream;
 
 impl Node {

@@ -62,7 +62,8 @@ impl Node {
         {
             return;
         }
-        let waits_for_equal_offsets = self.bus.manual_failover.in_progress() && self.clients_paused();
+        let waits_for_equal_offsets =
+            self.bus.manual_failover.in_progress() && self.clients_paused();
         if !waits_for_equal_offsets && self.replication.master.is_none() {
             self.feed(ctx, StreamCommand::Ping);
         }

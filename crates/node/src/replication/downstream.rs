@@ -12,8 +12,8 @@ use crate::clients::command::propagate::MultiState;
 use crate::clients::command::{self, BAD_PASSWORD, DEFAULT_USER, LOADING, NOT_AUTHENTICATED};
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::Replication;
-use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::history::FullResyncReason;
+use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::{Position, ReplMessage, StreamCommand, Write};
 use sim_store::keys::dump::Dump;
 use sim_store::resp::Args;
@@ -117,7 +117,9 @@ impl Replica {
 
     /// Returns the announced address, or else the connection's IP.
     pub(super) fn address(&self) -> String {
-        self.announced.as_ref().map_or_else(|| self.ip.to_string(), |announced| announced.to_string())
+        self.announced
+            .as_ref()
+            .map_or_else(|| self.ip.to_string(), |announced| announced.to_string())
     }
 }
 
@@ -389,7 +391,9 @@ impl Node {
     /// Returns true if writes have to be propagated to a replication stream, an append-only file or
     /// a slot migration.
     pub(crate) fn records_writes(&self) -> bool {
-        self.replication.has_stream() || self.config.appendonly || self.slot_migration.is_exporting()
+        self.replication.has_stream()
+            || self.config.appendonly
+            || self.slot_migration.is_exporting()
     }
 
     fn add_to_stream(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {

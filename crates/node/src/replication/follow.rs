@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 
 use crate::Node;
-use crate::clients::command::{self, Spec, CommandFlags};
+use crate::clients::command::{self, CommandFlags, Spec};
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::upstream::Upstream;
 use crate::wire::replication::{ReplMessage, StreamCommand};

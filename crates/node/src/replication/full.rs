@@ -110,7 +110,8 @@ impl Node {
     /// `repl-diskless-sync-delay` for more replicas.
     pub(crate) fn start_pending_save(&mut self, ctx: &mut Ctx<'_>) {
         let waits = |replica: &&Replica| replica.stage == ReplicaStage::WaitSave;
-        let request_times = self.replication.replicas.iter().filter(waits).map(|replica| replica.requested_at);
+        let request_times =
+            self.replication.replicas.iter().filter(waits).map(|replica| replica.requested_at);
         let (Some(first), None) = (request_times.min(), &self.server.storage.child) else { return };
         let delay = self.config.repl_diskless_sync_delay;
         if !self.config.repl_diskless_sync || self.unix_now() - first >= delay {

@@ -184,7 +184,10 @@ mod tests {
         assert_eq!(history.can_continue(known(140)), Ok(0));
         assert_eq!(history.can_continue(known(98)), Ok(42));
         assert_eq!(history.after(98).count(), 3);
-        assert_eq!(history.can_continue(known(84)), Err(FullResyncReason::NoBacklog { ahead: false }));
+        assert_eq!(
+            history.can_continue(known(84)),
+            Err(FullResyncReason::NoBacklog { ahead: false })
+        );
         assert_eq!(history.can_continue(None), Err(FullResyncReason::Asked));
     }
 

@@ -5,8 +5,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId};
-use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::downstream::{NO_MASTER_LINK, Replica};
+use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::ReplMessage;
 use sim_store::resp::Reply;
 

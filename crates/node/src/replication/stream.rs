@@ -73,7 +73,10 @@ impl Node {
             let mut what = dump.part(next);
             if part.is_none() {
                 let written = dump.first_block();
-                what = DumpOffset { bytes: what.bytes - written.bytes, keys: what.keys - written.keys };
+                what = DumpOffset {
+                    bytes: what.bytes - written.bytes,
+                    keys: what.keys - written.keys,
+                };
             }
             return self.write_next(ctx, Some(next), self.write_duration(what));
         }

@@ -169,7 +169,12 @@ impl Node {
     }
 
     /// Handles a message from the source on either connection.
-    pub(super) fn handle_source_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
+    pub(super) fn handle_source_message(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        message: SlotMessage,
+    ) {
         let now = self.unix_now();
         let Some(task) = self
             .slot_migration

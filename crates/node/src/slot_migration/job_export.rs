@@ -67,7 +67,12 @@ impl Node {
     }
 
     /// Handles a message from the target.
-    pub(super) fn handle_target_message(&mut self, ctx: &mut Ctx<'_>, at: usize, message: SlotMessage) {
+    pub(super) fn handle_target_message(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        at: usize,
+        message: SlotMessage,
+    ) {
         let now = self.unix_now();
         let job = &mut self.slot_migration.jobs[at];
         let (Some(link), state) = (job.link, job.state) else { return };

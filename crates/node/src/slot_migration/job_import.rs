@@ -84,7 +84,12 @@ impl Node {
     }
 
     /// Handles a message from the source of an import job.
-    pub(super) fn handle_exporter_message(&mut self, ctx: &mut Ctx<'_>, at: usize, message: SlotMessage) {
+    pub(super) fn handle_exporter_message(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        at: usize,
+        message: SlotMessage,
+    ) {
         let now = self.unix_now();
         let job = &mut self.slot_migration.jobs[at];
         job.last_received = now;

@@ -69,7 +69,9 @@ impl Node {
 
     /// Delivers the finished batch, then starts the next one or ends the snapshot.
     pub(super) fn send_more_keys(&mut self, ctx: &mut Ctx<'_>) {
-        let Some(SnapshotTransfer { to, batch, .. }) = self.slot_migration.sending.take() else { return };
+        let Some(SnapshotTransfer { to, batch, .. }) = self.slot_migration.sending.take() else {
+            return;
+        };
         let (dump, sent) = (Arc::clone(&batch.dump), batch.first + batch.count);
         self.send_slot_message(ctx, to, SlotMessage::Keys(batch));
         if sent < dump.keys.len() {

@@ -222,7 +222,11 @@ mod tests {
         table.advance_pong(peers[0], 8);
         assert_eq!(table.pong_received(peers[0]), Millis(8_000));
         table.set_pong_received(peers[0], Millis(7_700));
-        assert_eq!(table.pong_received(peers[0]), Millis(7_700), "a direct pong should override gossip");
+        assert_eq!(
+            table.pong_received(peers[0]),
+            Millis(7_700),
+            "a direct pong should override gossip"
+        );
     }
 
     #[test]

@@ -11,8 +11,10 @@
 use std::collections::BTreeMap;
 
 use crate::table::PeerIx;
-use crate::table::probabilities::{Probability, Probabilities};
-use crate::table::peer_bits::{BUCKET_MAX, HEALTHY, ELIGIBLE, SLOW_PATH, FAST_PATH_BITS, PeerBits, INITIAL_FLAGS};
+use crate::table::peer_bits::{
+    BUCKET_MAX, ELIGIBLE, FAST_PATH_BITS, HEALTHY, INITIAL_FLAGS, PeerBits, SLOW_PATH,
+};
+use crate::table::probabilities::{Probabilities, Probability};
 use crate::wire::flags::Flags;
 use crate::wire::section::{CompactGossip, Gossip, NEVER_SEEN};
 
@@ -279,7 +281,8 @@ impl HotState {
         for &ix in &self.slow {
             self.saved_offsets.push(std::mem::replace(&mut self.pong_offsets[ix.index()], u8::MAX));
         }
-        let earliest = self.pong_offsets.iter().fold(u8::MAX, |earliest, &pulse| earliest.min(pulse));
+        let earliest =
+            self.pong_offsets.iter().fold(u8::MAX, |earliest, &pulse| earliest.min(pulse));
         for (&ix, &kept) in self.slow.iter().zip(&self.saved_offsets) {
             self.pong_offsets[ix.index()] = kept;
         }
@@ -289,7 +292,7 @@ impl HotState {
         };
     }
 
-    /// Returns true if [`silent_since`](Vitals::silent_since) would include this peer.
+    /// Returns true if [`silent_since`](HotState::silent_since) would include this peer.
     #[inline]
     pub(super) fn is_silent(&self, ix: PeerIx, latest: u8) -> bool {
         self.pong_offsets[ix.index()] <= latest || self.traits[ix.index()].has(SLOW_PATH)
@@ -331,7 +334,12 @@ impl HotState {
     /// Merges compact gossip that uses this table's indices. Entries that need the slow path are
     /// appended to `rest`. Pong times after `limit` are ignored.
     #[inline]
-    pub(super) fn merge_compact(&mut self, compact: &CompactGossip, limit: u32, rest: &mut Vec<Gossip>) {
+    pub(super) fn merge_compact(
+        &mut self,
+        compact: &CompactGossip,
+        limit: u32,
+        rest: &mut Vec<Gossip>,
+    ) {
         if compact.base != self.base || compact.base + u32::from(compact.newest) > limit {
             rest.extend(compact.iter());
             return;

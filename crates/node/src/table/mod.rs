@@ -2,7 +2,7 @@
 //! samples them (§0.6).
 //!
 //! Each node has a [`PeerIx`] that stays the same for as long as the node is known, even when a
-//! handshake replaces its ID. The state is split by how often it is accessed: `vital` holds a few
+//! handshake replaces its ID. The state is split by how often it is accessed: `hot_state` holds a few
 //! bytes per node for gossip, [`Peer`] holds the fields used once per packet, and [`PeerHistory`]
 //! holds the rest.
 //!
@@ -28,17 +28,17 @@
 //!   the sender's [`Names`] can merge these in bulk.
 
 mod counts;
-mod probabilities;
-mod scratch;
-mod small_sample;
-mod sampler;
-mod peer_set;
+mod due_peers;
+mod hot_state;
 mod members;
 mod order;
 mod peer;
-mod due_peers;
 mod peer_bits;
-mod hot_state;
+mod peer_set;
+mod probabilities;
+mod sampler;
+mod scratch;
+mod small_sample;
 
 use std::cell::OnceCell;
 use std::sync::Arc;
@@ -53,15 +53,15 @@ use sim_store::time::Millis;
 
 pub use crate::wire::names::{Names, PeerIx};
 pub use counts::PeerCounts;
-pub use scratch::GossipScratch;
-pub(crate) use small_sample::SmallSample;
-pub use sampler::{Sampler, Quota};
-pub use peer_set::PeerSet;
+use hot_state::HotState;
 pub(crate) use members::Listed;
 use order::BucketOrder;
 use peer::Histories;
 pub use peer::{FailReport, Peer, PeerHistory};
-use hot_state::HotState;
+pub use peer_set::PeerSet;
+pub use sampler::{Quota, Sampler};
+pub use scratch::GossipScratch;
+pub(crate) use small_sample::SmallSample;
 
 /// The nodes that one process knows, including itself.
 #[derive(Debug, Clone)]
@@ -369,7 +369,12 @@ impl Table {
 
     /// Merges a section's compact entries, and appends those that need the slow path to `rest`.
     #[inline]
-    pub(crate) fn merge_compact(&mut self, section: &GossipSection, limit: u32, rest: &mut Vec<Gossip>) {
+    pub(crate) fn merge_compact(
+        &mut self,
+        section: &GossipSection,
+        limit: u32,
+        rest: &mut Vec<Gossip>,
+    ) {
         let briefs = &section.compact;
         if briefs.count == 0 {
             return;

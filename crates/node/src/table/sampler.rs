@@ -6,10 +6,10 @@ use std::ops::Range;
 use wide::{i8x16, i16x8, i16x16, u8x16};
 
 use crate::table::PeerIx;
-use crate::table::probabilities::Probability;
-use crate::table::peer_bits::{BUCKET_MAX, PeerBits};
 use crate::table::hot_state::HotState;
-use crate::wire::section::{CompactGossip, NEVER_SEEN, ABSENT};
+use crate::table::peer_bits::{BUCKET_MAX, PeerBits};
+use crate::table::probabilities::Probability;
+use crate::wire::section::{ABSENT, CompactGossip, NEVER_SEEN};
 use sim_store::rng::{SimdRng, SmallStream};
 
 /// The maximum number of samples generated per batch.
@@ -81,8 +81,12 @@ impl<'a> Sampler<'a> {
         slow: &mut Vec<PeerIx>,
     ) {
         let mut dice = SimdRng::new(&mut self.burst);
-        let (count, newest) =
-            select_independently(&mut dice, self.vitals.chances(), self.pulses, &mut compact.pong_offsets);
+        let (count, newest) = select_independently(
+            &mut dice,
+            self.vitals.chances(),
+            self.pulses,
+            &mut compact.pong_offsets,
+        );
         for (ix, chance) in self.vitals.slow_probabilities() {
             if (self.burst.bits() as Probability) < chance {
                 slow.push(ix);
@@ -154,7 +158,11 @@ impl<'a> Sampler<'a> {
     /// # Panics
     /// Panics if the table has never contained a peer.
     #[inline]
-    pub(crate) fn sample_fast_path(&mut self, compact: &mut CompactGossip, quota: &mut Quota) -> Option<PeerIx> {
+    pub(crate) fn sample_fast_path(
+        &mut self,
+        compact: &mut CompactGossip,
+        quota: &mut Quota,
+    ) -> Option<PeerIx> {
         while quota.wanted > 0 && quota.draws > 0 {
             quota.draws -= 1;
             let ix = self.draw_of(quota.wanted);
@@ -175,7 +183,12 @@ impl<'a> Sampler<'a> {
 /// Selects each peer independently with its own probability, and writes the pong offsets of the
 /// selected peers to `out`. Returns their count and the highest offset.
 #[inline]
-fn select_independently(dice: &mut SimdRng, chances: &[Probability], pulses: &[u8], out: &mut [u8]) -> (usize, u8) {
+fn select_independently(
+    dice: &mut SimdRng,
+    chances: &[Probability],
+    pulses: &[u8],
+    out: &mut [u8],
+) -> (usize, u8) {
     let (chances, few_chances) = chances.as_chunks();
     let (pulses, few_pulses) = pulses.as_chunks();
     let (told, few_told) = out.as_chunks_mut();
@@ -254,7 +267,12 @@ mod tests {
     }
 
     /// Samples a gossip section and returns the selected peers and the number of attempts left.
-    fn sample(vitals: &mut HotState, seed: u64, wanted: usize, way: Method) -> (Vec<PeerIx>, usize) {
+    fn sample(
+        vitals: &mut HotState,
+        seed: u64,
+        wanted: usize,
+        way: Method,
+    ) -> (Vec<PeerIx>, usize) {
         let mut briefs = CompactGossip::default();
         vitals.prepare_probabilities(wanted);
         briefs.open(&names(vitals.chances().len()), vitals.base());
@@ -298,7 +316,8 @@ mod tests {
         let mut vitals = vitals(301);
         vitals.prepare_probabilities(30);
         let early = (0..1_000).filter(|&seed| {
-            let (mut briefs, mut quota) = (CompactGossip::default(), Quota { draws: 90, wanted: 30 });
+            let (mut briefs, mut quota) =
+                (CompactGossip::default(), Quota { draws: 90, wanted: 30 });
             briefs.open(&names(301), vitals.base());
             let mut lottery = Sampler::new(&vitals, burst(seed));
             lottery.sample_bulk(&mut briefs, &mut quota, &mut Vec::new());

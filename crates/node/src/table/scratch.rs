@@ -1,6 +1,6 @@
 //! Scratch space for selecting and merging gossip.
 
-use crate::table::{PeerSet, PeerIx};
+use crate::table::{PeerIx, PeerSet};
 use crate::wire::section::Gossip;
 
 /// Reusable buffers for gossip, which hold no state between calls.

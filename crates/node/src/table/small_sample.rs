@@ -4,9 +4,9 @@
 //! frequent mispredictions. The only branch in the loop tests whether more peers are needed.
 
 use crate::table::PeerIx;
-use crate::table::sampler::{Quota, pick};
-use crate::table::peer_bits::ELIGIBLE;
 use crate::table::hot_state::HotState;
+use crate::table::peer_bits::ELIGIBLE;
+use crate::table::sampler::{Quota, pick};
 use crate::wire::flags::Flags;
 use sim_store::rng::SmallStream;
 

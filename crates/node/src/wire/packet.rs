@@ -112,16 +112,9 @@ pub enum Body {
     /// The node that was marked as FAIL.
     Fail(NodeIx),
     /// A pub/sub message.
-    Publish {
-        channel: Vec<u8>,
-        message: Vec<u8>,
-    },
+    Publish { channel: Vec<u8>, message: Vec<u8> },
     /// A node's slots and config epoch.
-    Update {
-        node: NodeIx,
-        config_epoch: Epoch,
-        slots: Arc<SlotSet>,
-    },
+    Update { node: NodeIx, config_epoch: Epoch, slots: Arc<SlotSet> },
 }
 
 /// A cluster bus message (§4.2).

@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use crate::lesson::{strip_lesson, line, to_toml};
+use crate::lesson::{line, strip_lesson, to_toml};
 use crate::runner::record::Ending;
 use crate::story::narration::count;
 use crate::sweep::{BadMeasure, Measure, Run, Unit};
@@ -41,7 +41,11 @@ impl From<Box<Rejected>> for FigureError {
 /// # Errors
 /// Returns an error if the figure's overrides make the scenario invalid, or if its measure is
 /// invalid.
-pub fn prepare_figure(figure: &Figure, name: &str, bytes: &[u8]) -> Result<PreparedFigure, FigureError> {
+pub fn prepare_figure(
+    figure: &Figure,
+    name: &str,
+    bytes: &[u8],
+) -> Result<PreparedFigure, FigureError> {
     let mut file = parse(name, bytes, &figure.set)?;
     if !figure.steps.is_empty() {
         file.script.value.steps = figure.steps.iter().map(|step| line(step)).collect();
@@ -76,7 +80,10 @@ impl PreparedFigure {
         let time = spread(&values, |value| format!("{:.1}", value as f64 / seconds), " s");
         let number = spread(&values, count, "");
         let often = often(values.len(), runs.len());
-        self.template.replace("{time}", &time).replace("{number}", &number).replace("{often}", &often)
+        self.template
+            .replace("{time}", &time)
+            .replace("{number}", &number)
+            .replace("{often}", &often)
     }
 }
 

@@ -57,7 +57,10 @@ fn describe_failure(plan: &Plan, goal: &Goal, failure: &Diagnostic) -> String {
     let Diagnostic { message, label, span, .. } = failure;
     let step = plan.steps.iter().find(|step| step.span.contains(&span.start));
     let step = step.map_or("", |step| step.text.as_str());
-    match step.strip_prefix("expect ").filter(|_| goal.steps.iter().any(|required| required == step)) {
+    match step
+        .strip_prefix("expect ")
+        .filter(|_| goal.steps.iter().any(|required| required == step))
+    {
         Some(condition) => {
             format!("the goal is `{condition}`, but {}.", failure.finding())
         }

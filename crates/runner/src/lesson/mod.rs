@@ -8,7 +8,7 @@
 mod figure;
 mod goal;
 
-pub use figure::{PreparedFigure, FigureError, prepare_figure};
+pub use figure::{FigureError, PreparedFigure, prepare_figure};
 pub use goal::{GoalResult, judge};
 
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
@@ -102,6 +102,9 @@ steps = [
         let scenario = starting_scenario("lesson", LESSON.as_bytes()).unwrap();
         assert!(scenario.contains("cluster-node-timeout = 2000"), "{scenario}");
         assert!(!scenario.contains("lesson"), "{scenario}");
-        assert!(scenario.ends_with("steps = [\n  \"wait 5s..6s\",\n  \"wait 1m\",\n]\n"), "{scenario}");
+        assert!(
+            scenario.ends_with("steps = [\n  \"wait 5s..6s\",\n  \"wait 1m\",\n]\n"),
+            "{scenario}"
+        );
     }
 }

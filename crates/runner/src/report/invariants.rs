@@ -18,7 +18,12 @@ impl fmt::Display for ViolationReport<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ViolationReport { report, plan } = self;
         for violation in report.violations() {
-            writeln!(f, "{} is violated {}", violation.invariant, describe_violation(violation, plan))?;
+            writeln!(
+                f,
+                "{} is violated {}",
+                violation.invariant,
+                describe_violation(violation, plan)
+            )?;
             writeln!(f, "    invariant: {}", violation.invariant.description())?;
         }
         if report.is_clean() {

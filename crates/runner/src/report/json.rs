@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::report::stats::fingerprint;
 use crate::report::workload_json::{self, LostWrite, WorkloadRecord};
 use crate::report::{keep_error, write_json_line};
-use crate::runner::record::{Channel, Job, Record, Sink, Summary, RecordEvent};
+use crate::runner::record::{Channel, Job, Record, RecordEvent, Sink, Summary};
 use sim_engine::world::Stats;
 use sim_node::wire::packet::MessageType;
 use sim_scenario::plan::Plan;
@@ -183,7 +183,9 @@ fn kind<'a>(what: &'a RecordEvent, plan: &'a Plan) -> RecordKind<'a> {
         RecordEvent::Exited(job, code) => {
             RecordKind::Exited { code: *code, background: *job != Job::Foreground }
         }
-        RecordEvent::Aborted { requests, last } => RecordKind::Aborted { requests: *requests, last },
+        RecordEvent::Aborted { requests, last } => {
+            RecordKind::Aborted { requests: *requests, last }
+        }
         RecordEvent::Step(text, took) => RecordKind::Step { text, took_us: took.time.as_micros() },
         RecordEvent::Met(text) => RecordKind::Met { text },
         RecordEvent::Log { line, .. } => RecordKind::Log(LogRecord {

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use anstyle::Style;
 
 use crate::report::width::Width;
-use crate::runner::record::{Record, Sink, RecordEvent};
+use crate::runner::record::{Record, RecordEvent, Sink};
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::QuizQuestion;
 use sim_scenario::step::Step;

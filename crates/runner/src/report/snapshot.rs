@@ -5,7 +5,7 @@
 use std::ops::ControlFlow;
 
 use crate::report::transcript::Transcript;
-use crate::runner::record::{Channel, Job, Record, Sink, Summary, RecordEvent};
+use crate::runner::record::{Channel, Job, Record, RecordEvent, Sink, Summary};
 use crate::runner::{self, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::located::Located;
@@ -187,7 +187,10 @@ impl<S: Sink> Sink for Selection<'_, S> {
                 self.is_selected
             }
             RecordEvent::Log { .. } | RecordEvent::Workload(_) => self.is_selected,
-            RecordEvent::Exited(..) | RecordEvent::Lost(_) | RecordEvent::Met(_) | RecordEvent::End(_) => true,
+            RecordEvent::Exited(..)
+            | RecordEvent::Lost(_)
+            | RecordEvent::Met(_)
+            | RecordEvent::End(_) => true,
             RecordEvent::Begin { .. } | RecordEvent::Note(_) => false,
         };
         if is_kept { self.sink.record(record) } else { ControlFlow::Continue(()) }

@@ -13,7 +13,7 @@ use anstyle::Style;
 
 use crate::report::width::Width;
 use crate::report::{keep_error, workload};
-use crate::runner::record::{Job, Record, Sink, StepDuration, RecordEvent};
+use crate::runner::record::{Job, Record, RecordEvent, Sink, StepDuration};
 use sim_scenario::units::human;
 use sim_scenario::visible::Visible;
 use sim_store::text::log::LogDate;

@@ -90,9 +90,12 @@ fn why(cause: Cause, plan: &Plan) -> LossCauseRecord {
     let word = cause.word();
     let none = LossCauseRecord { cause: word, master: None, heir: None, epoch: None, node: None };
     match cause {
-        Cause::Failover { heir, master, epoch } => {
-            LossCauseRecord { master: master.and_then(name), heir: name(heir), epoch: Some(epoch), ..none }
-        }
+        Cause::Failover { heir, master, epoch } => LossCauseRecord {
+            master: master.and_then(name),
+            heir: name(heir),
+            epoch: Some(epoch),
+            ..none
+        },
         Cause::Merge { master, heir, epoch, .. } => {
             LossCauseRecord { master: name(master), heir: name(heir), epoch: Some(epoch), ..none }
         }

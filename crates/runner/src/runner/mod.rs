@@ -149,7 +149,8 @@ pub fn holds(plan: &Plan, condition: &Condition, output: &str, world: &World) ->
 #[must_use]
 pub fn would_answer(plan: &Plan, inquiry: &ClientQuery, world: &World) -> bool {
     let within = world.now() + Span::secs(1);
-    let verdict = query::in_copy(plan, plan.header.seed, inquiry, world.clone(), Some(within), None);
+    let verdict =
+        query::in_copy(plan, plan.header.seed, inquiry, world.clone(), Some(within), None);
     matches!(verdict, Ok(Some(Ok(()))))
 }
 

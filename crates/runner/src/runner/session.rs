@@ -412,7 +412,8 @@ impl<'a> LiveSession<'a> {
     /// Returns an error if that step is invalid or if the client recording was discarded for its
     /// size.
     pub fn replay_plan(&self, then: Option<&str>) -> Result<Plan, StepError> {
-        let too_long = "the recording of client traffic is too large to replay; start over with SIM RESET";
+        let too_long =
+            "the recording of client traffic is too large to replay; start over with SIM RESET";
         let mut file = self
             .file(true, |_, step| !step.is_unmet)
             .ok_or_else(|| StepError::invalid(too_long))?;

@@ -66,7 +66,9 @@ impl KeyWatch {
     /// Records the values that have changed. A node that is down keeps its last values.
     pub(super) fn sample(&mut self, world: &World) {
         let now = world.now();
-        if self.last_sample.is_some_and(|last| now < last + PERIOD) || world.node_count() > NODES_MAX {
+        if self.last_sample.is_some_and(|last| now < last + PERIOD)
+            || world.node_count() > NODES_MAX
+        {
             return;
         }
         self.last_sample = Some(now);

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{Observer, Record, Wants, RecordPayload};
+use sim_engine::world::{Observer, Record, RecordPayload, Wants};
 use sim_node::effect::notice::Suspicion;
 use sim_node::effect::{LinkId, Notice};
 use sim_node::wire::packet::{MessageType, Packet};

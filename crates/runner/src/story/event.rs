@@ -1,7 +1,7 @@
 //! The events of a story, in an owned form that outlives the run.
 
 use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, View, RecordPayload, served};
+use sim_engine::world::{Fault, RecordPayload, View, served};
 use sim_node::config::Mode;
 use sim_node::effect::{Exit, Notice};
 use sim_store::time::{EventId, Time};

@@ -9,16 +9,16 @@
 //! *Architecture invariant:* this module never parses log lines, and recording does not change the
 //! run. Layout, colours and files belong to the reports.
 
-mod stale_addresses;
 mod causes;
 pub mod contents;
 pub mod deliveries;
+mod event;
 mod moments;
+pub mod narration;
 pub mod playback;
 mod recorder;
-pub mod narration;
+mod stale_addresses;
 pub mod timeline;
-mod event;
 pub mod why;
 
 use std::cell::RefCell;
@@ -26,9 +26,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 pub use crate::story::causes::Causes;
+pub use crate::story::event::{Act, StoryEvent};
 pub use crate::story::moments::{Moment, moments};
 pub use crate::story::timeline::Timeline;
-pub use crate::story::event::{Act, StoryEvent};
 
 use crate::runner::record::{Sink, Summary};
 use crate::runner::{self, Options};

@@ -5,9 +5,9 @@
 
 use crate::story::narration::{Names, count, verb};
 use crate::story::timeline::annotations::Hindsight;
-use crate::story::timeline::sentence::RowFormatter;
 use crate::story::timeline::builder::{Draft, TimelineBuilder};
-use crate::story::timeline::{StopCause, RowContent, StartKind};
+use crate::story::timeline::sentence::RowFormatter;
+use crate::story::timeline::{RowContent, StartKind, StopCause};
 use crate::story::why::describe_loss;
 use crate::story::{Causes, Story};
 use sim_engine::world::Fault;
@@ -134,7 +134,7 @@ fn name(content: &RowContent) -> Option<&'static str> {
             _ => "fault",
         },
         RowContent::Suspects { .. } => FIRST_SUSPICION,
-        RowContent::Decides { .. } => "declared failed",
+        RowContent::Decides { .. } => "marked FAIL",
         RowContent::Asks(..) => "election",
         RowContent::Wins { .. } => "new master",
         RowContent::Moves { .. } => SLOTS_MOVE,
@@ -144,7 +144,7 @@ fn name(content: &RowContent) -> Option<&'static str> {
     })
 }
 
-const FIRST_SUSPICION: &str = "first suspicion";
+const FIRST_SUSPICION: &str = "first PFAIL";
 const SLOTS_MOVE: &str = "slots move";
 
 /// Keeps only the first PFAIL label and the first slot-move label after each external action,

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::story::timeline::Shard;
-use crate::story::timeline::cuts::Cuts;
 use crate::story::timeline::annotations::slots_of;
+use crate::story::timeline::cuts::Cuts;
 use crate::story::{Act, Story};
 use sim_engine::network::NodeNo;
 use sim_engine::world::served::PausedMasters;
@@ -252,7 +252,9 @@ impl<'s> Playback<'s> {
                 && self.node(silence.node).is_responsive()
                 && self.node(silence.about).name().is_some_and(|name| {
                     let node_view = self.node(silence.node);
-                    node_view.knows(name) && !node_view.suspects(name) && !node_view.marks_failed(name)
+                    node_view.knows(name)
+                        && !node_view.suspects(name)
+                        && !node_view.marks_failed(name)
                 })
         });
         let first = lasting.min_by_key(|silence| silence.from)?;
@@ -304,7 +306,8 @@ impl<'s> Playback<'s> {
     #[must_use]
     pub fn is_served_twice(&self, shard: &Shard) -> bool {
         let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());
-        let serving = nodes.filter(|&node| self.node(node).is_responsive() && self.node(node).state_ok());
+        let serving =
+            nodes.filter(|&node| self.node(node).is_responsive() && self.node(node).state_ok());
         let mut served = SlotSet::default();
         for slots in serving.map(|node| self.own_slots(node)) {
             let all = served.len() + slots.len();

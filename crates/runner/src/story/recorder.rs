@@ -7,13 +7,13 @@ use std::rc::Rc;
 
 use crate::runner;
 use crate::runner::record::{self, Sink};
-use crate::story::stale_addresses::AddressWatch;
 use crate::story::contents::KeyWatch;
 use crate::story::event::{Act, StoryEvent};
-use crate::story::{RecordingOptions, Change};
+use crate::story::stale_addresses::AddressWatch;
+use crate::story::{Change, RecordingOptions};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::workload;
-use sim_engine::world::{Observer, Record, View, Wants, RecordPayload, World};
+use sim_engine::world::{Observer, Record, RecordPayload, View, Wants, World};
 use sim_node::effect::notice::{FailEvidence, PromotionBasis};
 use sim_node::effect::{Exit, LinkId, Notice};
 use sim_scenario::plan::Plan;
@@ -71,7 +71,10 @@ impl Recorder {
         }
         event.act.apply_to(&mut self.initial_view);
         if let Act::Notice(_, Notice::State { ok: true, .. }) = event.act {
-            let healthy = self.initial_view.nodes().filter(|(_, node_view)| node_view.is_responsive() && node_view.state_ok());
+            let healthy = self
+                .initial_view
+                .nodes()
+                .filter(|(_, node_view)| node_view.is_responsive() && node_view.state_ok());
             if healthy.count() >= self.awaited {
                 self.awaited = 0;
             }
@@ -101,7 +104,9 @@ impl Recorder {
 
     /// Records a line typed into redis-cli, unless it answers a `--cluster` prompt.
     fn typed_into_session(&mut self, at: Time, line: &str) {
-        let Some(Act::Typed(text)) = self.typed.map(|typed| &self.events[typed].act) else { return };
+        let Some(Act::Typed(text)) = self.typed.map(|typed| &self.events[typed].act) else {
+            return;
+        };
         let program = text.split("> ").next().unwrap_or_default();
         if !program.contains(" --cluster ") {
             let text = format!("{program}> {line}");
@@ -204,8 +209,10 @@ pub(super) struct ScriptRecorder<'s> {
 
 impl Sink for ScriptRecorder<'_> {
     fn record(&mut self, record: &record::Record) -> ControlFlow<()> {
-        if let (Some(keys), record::RecordEvent::Command(text) | record::RecordEvent::Step(text, _)) =
-            (&mut self.keys, &record.what)
+        if let (
+            Some(keys),
+            record::RecordEvent::Command(text) | record::RecordEvent::Step(text, _),
+        ) = (&mut self.keys, &record.what)
         {
             keys.typed(text);
         }
@@ -217,8 +224,12 @@ impl Sink for ScriptRecorder<'_> {
                 recorder.typed(record.at, text);
             }
             record::RecordEvent::Typed(text) => recorder.typed_into_session(record.at, text),
-            record::RecordEvent::Exited(..) | record::RecordEvent::Aborted { .. } => recorder.typed = None,
-            record::RecordEvent::Workload(outcome) => recorder.workloads.push(outcome.summary.clone()),
+            record::RecordEvent::Exited(..) | record::RecordEvent::Aborted { .. } => {
+                recorder.typed = None
+            }
+            record::RecordEvent::Workload(outcome) => {
+                recorder.workloads.push(outcome.summary.clone())
+            }
             _ => {}
         }
         drop(recorder);

@@ -68,9 +68,11 @@ impl AddressWatch {
                     self.stale.remove(&pair);
                     continue;
                 }
-                let is_occupant = |it: &NodeNo| *it != about && former.contains(&world.address(*it));
+                let is_occupant =
+                    |it: &NodeNo| *it != about && former.contains(&world.address(*it));
                 let occupant = [node].into_iter().chain(running.iter().copied()).find(is_occupant);
-                let (since, there, is_reported) = self.stale.entry(pair).or_insert((now, occupant, false));
+                let (since, there, is_reported) =
+                    self.stale.entry(pair).or_insert((now, occupant, false));
                 if !*is_reported && now >= *since + GRACE_PERIOD {
                     *is_reported = true;
                     found.entry((node, *there)).or_default().push(about);

@@ -5,7 +5,7 @@ use smallvec::{SmallVec, smallvec};
 use crate::sweep::event::{MeasuredAction, NodeChange};
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::Fault;
-use sim_engine::world::{View, RecordPayload};
+use sim_engine::world::{RecordPayload, View};
 use sim_node::effect::Notice;
 use sim_store::id::NodeIx;
 use sim_store::resp::Args;
@@ -27,12 +27,19 @@ pub(super) type Changes = SmallVec<[Measurable; 2]>;
 pub(super) fn changes(before: &View, what: &RecordPayload<'_>) -> Changes {
     match *what {
         // After a clean shutdown there is no process left, so the power-off is not a crash.
-        RecordPayload::Fault(&Fault::PowerOff(node)) if !before.node(node).is_running() => Changes::new(),
+        RecordPayload::Fault(&Fault::PowerOff(node)) if !before.node(node).is_running() => {
+            Changes::new()
+        }
         RecordPayload::Fault(fault) => of_fault(fault),
-        RecordPayload::Started { node, .. } => smallvec![Measurable::Action(MeasuredAction::Restart, Some(node))],
+        RecordPayload::Started { node, .. } => {
+            smallvec![Measurable::Action(MeasuredAction::Restart, Some(node))]
+        }
         RecordPayload::Crashed { node } => {
             let node = Some(node);
-            smallvec![Measurable::Action(MeasuredAction::Segfault, node), Measurable::Action(MeasuredAction::Crash, node)]
+            smallvec![
+                Measurable::Action(MeasuredAction::Segfault, node),
+                Measurable::Action(MeasuredAction::Crash, node)
+            ]
         }
         RecordPayload::Ended { .. } => smallvec![Measurable::Other],
         RecordPayload::Notice { node, notice } => of_notice(before, node, notice),
@@ -46,12 +53,16 @@ pub(super) fn changes(before: &View, what: &RecordPayload<'_>) -> Changes {
 fn of_fault(fault: &Fault) -> Changes {
     let action = |action, node| Measurable::Action(action, Some(node));
     match *fault {
-        Fault::Kill(node) => smallvec![action(MeasuredAction::Kill, node), action(MeasuredAction::Crash, node)],
+        Fault::Kill(node) => {
+            smallvec![action(MeasuredAction::Kill, node), action(MeasuredAction::Crash, node)]
+        }
         Fault::PowerOff(node) => smallvec![action(MeasuredAction::Crash, node)],
         Fault::Terminate(node) => smallvec![action(MeasuredAction::Stop, node)],
         Fault::Pause(node) => smallvec![action(MeasuredAction::Pause, node)],
         Fault::Resume(node) => smallvec![action(MeasuredAction::Resume, node)],
-        Fault::Partition(_) | Fault::Cut(..) => smallvec![Measurable::Action(MeasuredAction::Partition, None)],
+        Fault::Partition(_) | Fault::Cut(..) => {
+            smallvec![Measurable::Action(MeasuredAction::Partition, None)]
+        }
         Fault::Heal => smallvec![Measurable::Action(MeasuredAction::Heal, None)],
         // These faults are either not measured or are seen through a later record, such as
         // `Crashed`.
@@ -100,7 +111,12 @@ fn of_notice(before: &View, node: NodeNo, notice: Notice) -> Changes {
 
 /// Returns true if the change is currently in effect on a node. Nodes that are down are exempt, and
 /// so is the victim for changes that concern it.
-pub(super) fn is_in_effect(view: &View, change: NodeChange, node: NodeNo, victim: Option<NodeNo>) -> bool {
+pub(super) fn is_in_effect(
+    view: &View,
+    change: NodeChange,
+    node: NodeNo,
+    victim: Option<NodeNo>,
+) -> bool {
     let node_view = view.node(node);
     if !node_view.is_responsive() || change.is_about_victim() && victim == Some(node) {
         return true;

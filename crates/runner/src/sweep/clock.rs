@@ -3,8 +3,8 @@
 //! This module alone defines when a measured event occurs. It relies only on the records that the
 //! world sends to observers.
 
-use crate::sweep::change::{Measurable, changes, knows_all, is_in_effect};
-use crate::sweep::event::{MeasuredAction, Event, Who};
+use crate::sweep::change::{Measurable, changes, is_in_effect, knows_all};
+use crate::sweep::event::{Event, MeasuredAction, Who};
 use crate::sweep::measure::{TimedInterval, Victim};
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Observer, Record, View, Wants};
@@ -77,9 +77,12 @@ impl Clock {
     /// Determines the victim from a change, unless it is already known.
     fn look_for_victim(&mut self, change: Measurable, view: &View) {
         let found = match (self.interval.victim, change) {
-            (Victim::First(action), Measurable::Action(done, Some(node))) if action == done => Some(node),
+            (Victim::First(action), Measurable::Action(done, Some(node))) if action == done => {
+                Some(node)
+            }
             (Victim::Suspect, Measurable::NodeChange(kind, _, Some(about))) => {
-                let is_wanted = matches!(self.interval.to, Event::Turn(wanted, _) if wanted == kind);
+                let is_wanted =
+                    matches!(self.interval.to, Event::Turn(wanted, _) if wanted == kind);
                 view.named(about).filter(|_| is_wanted && self.begun.is_some())
             }
             _ => None,
@@ -98,7 +101,8 @@ impl Clock {
 
     fn observe(&mut self, change: Measurable, view: &View, at: Time) {
         self.look_for_victim(change, view);
-        let may_begin = self.begun.is_none() || self.from.event == Event::Deed(MeasuredAction::Meet);
+        let may_begin =
+            self.begun.is_none() || self.from.event == Event::Deed(MeasuredAction::Meet);
         if may_begin && self.may_start(change) && self.from.sees(change, view, self.victim) {
             self.begun = Some(at);
             self.ended = None;
@@ -161,7 +165,8 @@ impl EventWatch {
                     Who::Victim => changed_node.is_some() && changed_node == victim,
                     Who::Last => {
                         self.has_started |= changed_node.is_some();
-                        self.has_started && self.all(view, |node| is_in_effect(view, kind, node, victim))
+                        self.has_started
+                            && self.all(view, |node| is_in_effect(view, kind, node, victim))
                     }
                 }
             }

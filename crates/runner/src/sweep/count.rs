@@ -1,7 +1,7 @@
 //! Measures that are counts rather than durations, such as lost writes, failovers, packets and slot
 //! downtime.
 
-use crate::runner::record::{Record, Sink, RecordEvent};
+use crate::runner::record::{Record, RecordEvent, Sink};
 use crate::sweep::measure::BadMeasure;
 use crate::sweep::service::ServedTime;
 use sim_engine::workload::{Figure, Summary};
@@ -81,7 +81,8 @@ impl Count {
         if let Some(&(_, total)) = TOTALS.iter().find(|(name, _)| *name == text) {
             if total == Total::LostWrites && plan.workloads.is_empty() {
                 let message = format!("`{text}`: this scenario has no workload");
-                let hint = "add a `[[workload]]`; lost writes are only tracked for workloads".to_owned();
+                let hint =
+                    "add a `[[workload]]`; lost writes are only tracked for workloads".to_owned();
                 return Err(BadMeasure { message, hint });
             }
             return Ok(Some(Count::Total(total)));
@@ -103,8 +104,10 @@ impl Count {
             }
             None => {
                 let figures = Figure::ALL.map(|(known, _)| known);
-                let hint =
-                    format!("for example `workload shop lost`; available figures: {}", figures.join(", "));
+                let hint = format!(
+                    "for example `workload shop lost`; available figures: {}",
+                    figures.join(", ")
+                );
                 Err(BadMeasure { message: format!("`{text}`: expected a workload figure"), hint })
             }
         }
@@ -138,9 +141,11 @@ impl Count {
             Count::Total(Total::Up) => service.up(),
             Count::Total(Total::Packets) => Some(stats.packets()),
             Count::Total(Total::Bytes) => Some(stats.bytes),
-            Count::Workload(name, figure) => {
-                writes.0.iter().find(|summary| summary.name == *name).map(|summary| summary.figure(*figure))
-            }
+            Count::Workload(name, figure) => writes
+                .0
+                .iter()
+                .find(|summary| summary.name == *name)
+                .map(|summary| summary.figure(*figure)),
         }
     }
 }

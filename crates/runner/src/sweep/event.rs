@@ -142,7 +142,13 @@ impl Event {
 /// victim.
 pub(super) fn action_with_victim(word: &str) -> Option<MeasuredAction> {
     let action = ACTIONS.iter().find(|(known, _)| *known == word)?.1;
-    let ends = [MeasuredAction::Crash, MeasuredAction::Kill, MeasuredAction::Segfault, MeasuredAction::Stop, MeasuredAction::Pause];
+    let ends = [
+        MeasuredAction::Crash,
+        MeasuredAction::Kill,
+        MeasuredAction::Segfault,
+        MeasuredAction::Stop,
+        MeasuredAction::Pause,
+    ];
     ends.contains(&action).then_some(action)
 }
 

@@ -2,7 +2,7 @@
 //! `FROM -> TO`.
 
 use crate::sweep::count::{self, Count, Unit};
-use crate::sweep::event::{self, MeasuredAction, Event, Who};
+use crate::sweep::event::{self, Event, MeasuredAction, Who};
 use crate::sweep::script::{MeasuredScript, missing_action_error};
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
@@ -128,7 +128,10 @@ impl Measure {
         let victims = MeasuredScript { plan }.victims(action);
         if victims.is_empty() {
             let (problem, hint) = missing_action_error(action);
-            let message = format!("`{}`: {problem} in this scenario (only explicitly named nodes count)", text.trim());
+            let message = format!(
+                "`{}`: {problem} in this scenario (only explicitly named nodes count)",
+                text.trim()
+            );
             return Err(BadMeasure { message, hint: hint.to_owned() });
         }
         let one = |node| {
@@ -167,12 +170,19 @@ impl TimedInterval {
         }
         let from = Event::parse(from, &plan.roster)?;
         let victim = match from {
-            Event::Deed(action @ (MeasuredAction::Kill | MeasuredAction::Segfault | MeasuredAction::Stop | MeasuredAction::Pause)) => {
-                Victim::First(action)
-            }
+            Event::Deed(
+                action @ (MeasuredAction::Kill
+                | MeasuredAction::Segfault
+                | MeasuredAction::Stop
+                | MeasuredAction::Pause),
+            ) => Victim::First(action),
             Event::Deed(MeasuredAction::Resume) => Victim::First(MeasuredAction::Pause),
-            Event::Deed(MeasuredAction::Crash | MeasuredAction::Restart) => Victim::First(MeasuredAction::Crash),
-            _ if MeasuredScript { plan }.contains(MeasuredAction::Crash) => Victim::First(MeasuredAction::Crash),
+            Event::Deed(MeasuredAction::Crash | MeasuredAction::Restart) => {
+                Victim::First(MeasuredAction::Crash)
+            }
+            _ if MeasuredScript { plan }.contains(MeasuredAction::Crash) => {
+                Victim::First(MeasuredAction::Crash)
+            }
             _ => Victim::Suspect,
         };
         Ok(TimedInterval { from, to, victim })

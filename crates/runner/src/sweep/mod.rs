@@ -27,7 +27,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 pub use crate::sweep::count::{Count, TOTALS, Total, Unit};
 pub use crate::sweep::distribution::Distribution;
 pub use crate::sweep::event::Event;
-pub use crate::sweep::measure::{BadMeasure, TimedInterval, Measure, NAMED, Quantity, Victim};
+pub use crate::sweep::measure::{BadMeasure, Measure, NAMED, Quantity, TimedInterval, Victim};
 pub use crate::sweep::seeds::{BadSeeds, Seeds};
 
 use crate::runner::record::Ending;
@@ -158,7 +158,8 @@ impl Sweep<'_> {
         let next = AtomicUsize::new(0);
         let claim_index = || should_continue().then(|| next.fetch_add(1, Ordering::Relaxed));
         let worker = |_: rayon::BroadcastContext<'_>| {
-            let indices = std::iter::from_fn(claim_index).take_while(|index| *index < self.seeds.count());
+            let indices =
+                std::iter::from_fn(claim_index).take_while(|index| *index < self.seeds.count());
             let runs = indices.map_while(|index| {
                 let run = self.run_unless_cancelled(self.seeds.at(index), should_continue)?;
                 done();

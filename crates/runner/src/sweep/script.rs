@@ -19,12 +19,16 @@ pub(super) fn missing_action_error(action: MeasuredAction) -> (&'static str, &'s
         MeasuredAction::Pause => ("nothing is paused", "add a `pause` step"),
         MeasuredAction::Resume => ("nothing is resumed", "add a `resume` step"),
         MeasuredAction::Restart => ("no crashed node is started again", "add a `restart` step"),
-        MeasuredAction::Partition => ("the network is never cut", "add a `partition` or a `cut` step"),
+        MeasuredAction::Partition => {
+            ("the network is never cut", "add a `partition` or a `cut` step")
+        }
         MeasuredAction::Heal => ("the network is never healed", "add a `heal` step"),
         MeasuredAction::Command => {
             ("no command changes the cluster", "add one, such as `redis-cli … cluster failover`")
         }
-        MeasuredAction::Meet => ("no node meets another", "add a `redis-cli … cluster meet …` step"),
+        MeasuredAction::Meet => {
+            ("no node meets another", "add a `redis-cli … cluster meet …` step")
+        }
     }
 }
 
@@ -99,7 +103,9 @@ fn does(step: &PlannedStep, deed: MeasuredAction) -> bool {
         (Step::Process(ProcessAction::PowerOff, _), MeasuredAction::Crash) => true,
         (Step::Disturb(faults), _) => faults.iter().any(|fault| is(fault, deed)),
         (Step::Pattern(_), _) => deed == MeasuredAction::Partition,
-        (_, MeasuredAction::Crash) => does(step, MeasuredAction::Kill) || does(step, MeasuredAction::Segfault),
+        (_, MeasuredAction::Crash) => {
+            does(step, MeasuredAction::Kill) || does(step, MeasuredAction::Segfault)
+        }
         (Step::Process(action, _), MeasuredAction::Kill) => *action == ProcessAction::Kill,
         (Step::Process(action, _), MeasuredAction::Segfault) => *action == ProcessAction::Segfault,
         (Step::Process(action, _), MeasuredAction::Stop) => {

@@ -72,7 +72,9 @@ fn number(text: &str) -> Result<u64, BadSeeds> {
         _ if is_number => {
             bad(format!("`{text}` is too large"), format!("the largest seed is {}", u64::MAX))
         }
-        _ if text.is_empty() => bad("a seed is missing", "expected an inclusive range such as `0..999`"),
+        _ if text.is_empty() => {
+            bad("a seed is missing", "expected an inclusive range such as `0..999`")
+        }
         _ => bad(format!("`{text}` is not a seed"), "expected an inclusive range such as `0..999`"),
     }
 }
@@ -120,8 +122,14 @@ mod tests {
         assert_eq!(error("3.."), error(".."));
         assert_eq!(error("..3"), error(""));
         assert_eq!(error("9..3"), "9 is greater than 3; did you mean `3..9`?");
-        assert_eq!(error("0..=9"), "`=9` is not a seed; expected an inclusive range such as `0..999`");
-        assert_eq!(error("-1..3"), "`-1` is not a seed; expected an inclusive range such as `0..999`");
+        assert_eq!(
+            error("0..=9"),
+            "`=9` is not a seed; expected an inclusive range such as `0..999`"
+        );
+        assert_eq!(
+            error("-1..3"),
+            "`-1` is not a seed; expected an inclusive range such as `0..999`"
+        );
         assert_eq!(
             error("0..18446744073709551616"),
             "`18446744073709551616` is too large; the largest seed is 18446744073709551615"

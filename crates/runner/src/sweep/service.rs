@@ -1,7 +1,7 @@
 //! Measures slot downtime and counts failovers.
 
 use sim_engine::world::served::{may_change, served_by};
-use sim_engine::world::{Observer, Record, View, Wants, RecordPayload};
+use sim_engine::world::{Observer, Record, RecordPayload, View, Wants};
 use sim_node::effect::Notice;
 use sim_store::id::Ids;
 use sim_store::slot::SLOTS;

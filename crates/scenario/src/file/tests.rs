@@ -94,10 +94,12 @@ fn directives() -> impl Strategy<Value = Directives> {
 
 fn network() -> impl Strategy<Value = NetworkTable> {
     let times = (texts(&["200us..1ms", "5ms"]), texts(&["6us..14us"]), texts(&["5.15", "3.10"]));
-    (times, [optional_bool(), optional_bool(), optional_bool(), optional_bool()]).prop_map(|((latency, handshake, kernel), is)| {
-        let [orphans, syn_back_off, back_off, nagle] = is;
-        NetworkTable { latency, handshake, kernel, orphans, syn_back_off, back_off, nagle }
-    })
+    (times, [optional_bool(), optional_bool(), optional_bool(), optional_bool()]).prop_map(
+        |((latency, handshake, kernel), is)| {
+            let [orphans, syn_back_off, back_off, nagle] = is;
+            NetworkTable { latency, handshake, kernel, orphans, syn_back_off, back_off, nagle }
+        },
+    )
 }
 
 fn node(port: u16) -> impl Strategy<Value = NodeTable> {
@@ -108,7 +110,13 @@ fn node(port: u16) -> impl Strategy<Value = NodeTable> {
             "{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n"
         )),
     ];
-    (directives(), optional(conf), texts(&["-20ms", "1s"]), texts(&["a", "b"]), optional(vec![7, 8]))
+    (
+        directives(),
+        optional(conf),
+        texts(&["-20ms", "1s"]),
+        texts(&["a", "b"]),
+        optional(vec![7, 8]),
+    )
         .prop_map(move |(config, nodes_conf, clock_offset, zone, pid)| NodeTable {
             port: Located::new(port),
             id: Some(Located::new(id.to_owned())),

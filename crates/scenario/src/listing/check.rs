@@ -7,7 +7,7 @@
 //! ```
 
 use crate::listing::ListingErrorKind;
-use crate::listing::entry::{self, ListedEntry, ListedFlags, ListedOpenSlot, EntryError};
+use crate::listing::entry::{self, EntryError, ListedEntry, ListedFlags, ListedOpenSlot};
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::{TextLine, TextWord};
 use sim_store::slot::{Slot, SlotSet};

@@ -3,7 +3,7 @@
 use crate::listing::host::ListedHost;
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::TextWord;
-use crate::listing::{TextRange, ListingErrorKind};
+use crate::listing::{ListingErrorKind, TextRange};
 use sim_store::id::NodeId;
 use sim_store::slot::{Slot, SlotSet};
 
@@ -137,7 +137,11 @@ pub(super) fn read(words: &[TextWord<'_>], ids: &ListedIds) -> Result<ListedEntr
     let link = column(7)?;
     if !matches!(link.text, "connected" | "disconnected") {
         let is_begun = "disconnected".starts_with(link.text) || "connected".starts_with(link.text);
-        let problem = if is_begun { ListingErrorKind::CutOff(COLUMNS[7]) } else { ListingErrorKind::NoLinkState };
+        let problem = if is_begun {
+            ListingErrorKind::CutOff(COLUMNS[7])
+        } else {
+            ListingErrorKind::NoLinkState
+        };
         return Err((problem, link.span()));
     }
     let (mut slots, mut open) = (SlotSet::default(), Vec::new());

@@ -89,16 +89,19 @@ impl ListingErrorKind {
     pub fn expected(&self) -> String {
         let text = match self {
             ListingErrorKind::CutOff(missing) => return format!("expected {missing}"),
-            ListingErrorKind::Empty | ListingErrorKind::NoNodes | ListingErrorKind::OtherCommand(_) | ListingErrorKind::Refused(..) => {
-                "expected the output of CLUSTER NODES"
-            }
+            ListingErrorKind::Empty
+            | ListingErrorKind::NoNodes
+            | ListingErrorKind::OtherCommand(_)
+            | ListingErrorKind::Refused(..) => "expected the output of CLUSTER NODES",
             ListingErrorKind::SeveralIds => "matches more than one node",
             ListingErrorKind::NoShard => "expected `slots`, `nodes`, `id`, `port`, …",
             ListingErrorKind::NoNode => "expected a node entry: ID, address, flags, master, …",
             ListingErrorKind::Gap => "lines were omitted here",
             ListingErrorKind::Folded => "expected node entries",
             ListingErrorKind::NoId => "expected 40 hexadecimal digits",
-            ListingErrorKind::NoAddress => "expected an address and a port, such as `10.0.0.1:6379`",
+            ListingErrorKind::NoAddress => {
+                "expected an address and a port, such as `10.0.0.1:6379`"
+            }
             ListingErrorKind::NoFlags => "expected `master`, `slave`, `myself`, `fail`, …",
             ListingErrorKind::NoNumber => "expected an integer",
             ListingErrorKind::NoLinkState => "expected `connected` or `disconnected`",
@@ -108,9 +111,7 @@ impl ListingErrorKind {
             ListingErrorKind::Homeless => "expected an address before the port",
             ListingErrorKind::LostAddress(..) => "expected an address and a port",
             ListingErrorKind::SameAddress => "used again here",
-            ListingErrorKind::TwoClusters => {
-                "these slots are also owned by another node"
-            }
+            ListingErrorKind::TwoClusters => "these slots are also owned by another node",
         };
         text.to_owned()
     }
@@ -119,17 +120,23 @@ impl ListingErrorKind {
     #[must_use]
     pub fn hint(&self) -> Option<&'static str> {
         match self {
-            ListingErrorKind::Empty | ListingErrorKind::NoNodes | ListingErrorKind::OtherCommand(_) => Some(
+            ListingErrorKind::Empty
+            | ListingErrorKind::NoNodes
+            | ListingErrorKind::OtherCommand(_) => Some(
                 "use the output of `redis-cli -h ADDRESS -p PORT cluster nodes`; CLUSTER \
                     SHARDS, CLUSTER SLOTS and `redis-cli --cluster check` also work",
             ),
             ListingErrorKind::Refused(_, hint) => Some(hint),
-            ListingErrorKind::Folded => Some("print the reply with `console.log(JSON.stringify(reply))`"),
+            ListingErrorKind::Folded => {
+                Some("print the reply with `console.log(JSON.stringify(reply))`")
+            }
             ListingErrorKind::LostAddress(..) => {
                 Some("fill in the address, or add the listing of a node that knows it")
             }
             ListingErrorKind::NoNode => Some("delete the line if it is not part of the listing"),
-            ListingErrorKind::CutOff(_) | ListingErrorKind::Gap | ListingErrorKind::NoMaster => Some("copy the complete output"),
+            ListingErrorKind::CutOff(_) | ListingErrorKind::Gap | ListingErrorKind::NoMaster => {
+                Some("copy the complete output")
+            }
             ListingErrorKind::Uncovered(..) => {
                 Some("copy the complete output; if it is complete, the cluster is already down")
             }

@@ -55,7 +55,8 @@ impl ListedIds {
             return Err(ListingErrorKind::NoId);
         };
         let ends = tail.to_ascii_lowercase();
-        let mut matching = self.whole.range(first..=last).filter(|id| id.to_string().ends_with(&ends));
+        let mut matching =
+            self.whole.range(first..=last).filter(|id| id.to_string().ends_with(&ends));
         match (matching.next(), matching.next()) {
             (Some(&id), None) => Ok(id),
             (Some(_), Some(_)) => Err(ListingErrorKind::SeveralIds),

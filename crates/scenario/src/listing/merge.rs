@@ -12,7 +12,8 @@ use crate::listing::entry::ListedEntry;
 use crate::listing::host::{self, ListedHost};
 use crate::listing::views::{ListingKind, NodeListing};
 use crate::listing::{
-    ListedCluster, ListedNode, ListedRole, ListingUse, ListingError, TextRange, ListingErrorKind, absent, suspicion,
+    ListedCluster, ListedNode, ListedRole, ListingError, ListingErrorKind, ListingUse, TextRange,
+    absent, suspicion,
 };
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
@@ -65,12 +66,20 @@ pub(super) fn merge(
     let mut nodes = cluster.nodes.iter();
     if let Some(node) = nodes.find(|node| lost.contains(&node.id)) {
         let slots = node.slots().cloned().unwrap_or_default();
-        return fail_with(ListingErrorKind::LostAddress(node.id, Box::new(slots)), node.place.clone(), None);
+        return fail_with(
+            ListingErrorKind::LostAddress(node.id, Box::new(slots)),
+            node.place.clone(),
+            None,
+        );
     }
     if let Some((first, last)) = unowned.runs().next() {
         let end = views.iter().flat_map(|view| &view.entries).map(|entry| entry.span.end).max();
         let end = end.unwrap_or(0);
-        return fail_with(ListingErrorKind::Uncovered(first.number(), last.number()), end..end, None);
+        return fail_with(
+            ListingErrorKind::Uncovered(first.number(), last.number()),
+            end..end,
+            None,
+        );
     }
     if purpose == ListingUse::Analysis && views.iter().all(NodeListing::hides_failures) {
         cluster.notes.push(FAILURES_HIDDEN.to_owned());
@@ -172,13 +181,12 @@ fn assign_placeholder_hosts(reports: &mut IndexMap<NodeId, NodeReports>) -> Vec<
     lost
 }
 
-const ON_ONE_MACHINE: &str =
-    "the listing has only ports; assuming that all nodes are on 127.0.0.1";
+const ON_ONE_MACHINE: &str = "the listing has only ports; assuming that all nodes are on 127.0.0.1";
 
-const FAILURES_HIDDEN: &str =
-    "CLUSTER SLOTS does not show failures; assuming that all nodes are running (use CLUSTER NODES instead)";
+const FAILURES_HIDDEN: &str = "CLUSTER SLOTS does not show failures; assuming that all nodes are running (use CLUSTER NODES instead)";
 
-const SLOTS_RETURNED: &str = "the listing omits the slots of failed shards; assuming that they own all unassigned slots";
+const SLOTS_RETURNED: &str =
+    "the listing omits the slots of failed shards; assuming that they own all unassigned slots";
 
 const EPOCHS_ASSUMED: &str =
     "the listing has no config epochs; assigning each master a distinct epoch, starting at 1";
@@ -243,8 +251,15 @@ fn reports(views: &[NodeListing]) -> IndexMap<NodeId, NodeReports> {
             let Some(known) = reports.get_mut(&entry.id) else {
                 let id = entry.id;
                 let (has_own_listing, listed) = (is_myself, 1);
-                let new =
-                    NodeReports { best: entry, host, port, has_own_listing, listed, failing, group };
+                let new = NodeReports {
+                    best: entry,
+                    host,
+                    port,
+                    has_own_listing,
+                    listed,
+                    failing,
+                    group,
+                };
                 reports.insert(id, new);
                 continue;
             };
@@ -268,7 +283,9 @@ fn reports(views: &[NodeListing]) -> IndexMap<NodeId, NodeReports> {
 }
 
 /// Returns the owner of each slot, as an index into `reports`.
-fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<Option<usize>>, Vec<ListingError>> {
+fn owners(
+    reports: &IndexMap<NodeId, NodeReports>,
+) -> Result<Vec<Option<usize>>, Vec<ListingError>> {
     let mut owners: Vec<Option<usize>> = vec![None; SLOTS.into()];
     for (index, report) in reports.values().enumerate() {
         for slot in report.best.slots.iter() {
@@ -338,7 +355,8 @@ fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec
     let mut at: BTreeMap<SocketAddr, TextRange> = BTreeMap::new();
     let mut nodes = Vec::new();
     for (&id, report) in reports {
-        let ListedEntry { host_name, flags, master, config_epoch, slots, span: place, .. } = &report.best;
+        let ListedEntry { host_name, flags, master, config_epoch, slots, span: place, .. } =
+            &report.best;
         let host = report.host.as_ref().or(only).filter(|_| report.port != 0);
         let (ip, name) = match host {
             Some(ListedHost::Ip(ip)) => (Some(*ip), None),
@@ -354,7 +372,11 @@ fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec
         };
         let address = SocketAddr::new(ip, report.port);
         if let Some(first) = at.insert(address, place.clone()) {
-            return fail_with(ListingErrorKind::SameAddress, place.clone(), Some((first, "first used here")));
+            return fail_with(
+                ListingErrorKind::SameAddress,
+                place.clone(),
+                Some((first, "first used here")),
+            );
         }
         nodes.push(ListedNode {
             id,
@@ -362,7 +384,8 @@ fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec
             host_name: name.or(host_name.as_ref()).cloned(),
             role,
             config_epoch: *config_epoch,
-            is_up: report.has_own_listing || report.listed - report.failing >= majority(report.listed),
+            is_up: report.has_own_listing
+                || report.listed - report.failing >= majority(report.listed),
             never_takes_over: flags.nofailover,
             place: place.clone(),
         });

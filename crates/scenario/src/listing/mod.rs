@@ -8,31 +8,31 @@
 //! *Architecture invariant:* this module only converts text to data. It never contacts an address.
 
 mod absent;
-mod noise;
 mod check;
+mod display;
 mod entry;
 mod epoch;
+mod error;
 mod host;
 mod ids;
 mod line;
 mod lines;
 mod merge;
-mod error;
+mod noise;
 mod origin;
 mod reply;
 mod suspicion;
 mod values;
 mod views;
-mod display;
 
 use std::net::SocketAddr;
 use std::ops::Range;
 
 pub use crate::listing::entry::ListedHealth;
+pub use crate::listing::error::{ListingError, ListingErrorKind};
 pub use crate::listing::host::is_synthetic;
 pub use crate::listing::line::NodeLine;
 pub use crate::listing::merge::ClusterSurvey;
-pub use crate::listing::error::{ListingError, ListingErrorKind};
 pub use crate::listing::origin::Origin;
 pub use crate::listing::views::NodeListing;
 
@@ -99,7 +99,9 @@ impl ListedCluster {
     pub fn hostname_note(&self) -> Option<String> {
         let named = self.nodes.iter().find(|node| is_synthetic(node.address.ip()))?;
         let (name, ip) = (named.host_name.as_ref()?, named.address.ip());
-        Some(format!("the listing uses hostnames, so each host is assigned an address, such as {ip} for {name}"))
+        Some(format!(
+            "the listing uses hostnames, so each host is assigned an address, such as {ip} for {name}"
+        ))
     }
 }
 
@@ -143,7 +145,8 @@ impl ListedNode {
 /// Returns true if `text` is an inline listing rather than a file name.
 #[must_use]
 pub fn is_text(text: &str) -> bool {
-    text.trim().contains('\n') || text.split_whitespace().any(|word| ids::parse_full(word).is_some())
+    text.trim().contains('\n')
+        || text.split_whitespace().any(|word| ids::parse_full(word).is_some())
 }
 
 /// Parses the listings of one or more nodes and merges them into a cluster.
@@ -177,7 +180,9 @@ fn read_for(text: &str, purpose: ListingUse) -> Result<ListedCluster, Vec<Listin
 
 /// Parses several listings of one cluster, tolerating unassigned slots and missing nodes. Each text
 /// comes with its offset in the combined source.
-pub fn survey(texts: &[(usize, &str)]) -> Result<(ClusterSurvey, Vec<NodeListing>), Vec<ListingError>> {
+pub fn survey(
+    texts: &[(usize, &str)],
+) -> Result<(ClusterSurvey, Vec<NodeListing>), Vec<ListingError>> {
     let (mut views, mut notes, mut current_epoch) = (Vec::new(), Vec::new(), None);
     let shift = |span: &mut TextRange, start: usize| *span = span.start + start..span.end + start;
     for &(start, text) in texts {

@@ -81,14 +81,26 @@ const REFUSALS: [(&str, &str, &str); 6] = [
         "the server rejected the password",
         "pass the credentials with `redis-cli --user NAME -a PASSWORD`",
     ),
-    ("cluster support disabled", "the server is not in cluster mode", "run the command against a cluster node"),
-    ("Could not connect", "redis-cli could not connect to the server", "set the server's address with `-h` and `-p`"),
+    (
+        "cluster support disabled",
+        "the server is not in cluster mode",
+        "run the command against a cluster node",
+    ),
+    (
+        "Could not connect",
+        "redis-cli could not connect to the server",
+        "set the server's address with `-h` and `-p`",
+    ),
     (
         "nknown subcommand",
         "the server does not support the command",
         "use `cluster nodes`, which all versions support",
     ),
-    ("NOPERM", "the user is not allowed to run the command", "connect as a user with permission to run `cluster nodes`"),
+    (
+        "NOPERM",
+        "the user is not allowed to run the command",
+        "connect as a user with permission to run `cluster nodes`",
+    ),
 ];
 
 /// Classifies a line that contains no node entry.

@@ -66,7 +66,8 @@ impl Origin {
             });
             found.max_by_key(|(at, _)| *at).map(|(_, release)| Origin::Release(release))
         };
-        let by_form = || MARKERS.iter().find(|(form, _)| text.contains(form)).map(|(_, origin)| *origin);
+        let by_form =
+            || MARKERS.iter().find(|(form, _)| text.contains(form)).map(|(_, origin)| *origin);
         last(&VERSION_PREFIXES).or_else(|| last(&WRITERS)).or_else(by_form)
     }
 

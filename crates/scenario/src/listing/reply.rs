@@ -6,12 +6,12 @@ mod go;
 mod shards;
 mod slots;
 
-use crate::listing::noise;
-use crate::listing::entry::{ListedEntry, EntryError};
+use crate::listing::entry::{EntryError, ListedEntry};
 use crate::listing::ids::{self, ListedIds};
 use crate::listing::lines::TextLine;
+use crate::listing::noise;
 use crate::listing::values::{self, ListedValue, numbering};
-use crate::listing::{TextRange, ListingErrorKind};
+use crate::listing::{ListingErrorKind, TextRange};
 use sim_store::slot::{Slot, SlotSet};
 
 /// The format of a structured reply.

@@ -11,7 +11,10 @@ use sim_store::rules::majority;
 /// PFAIL normally becomes FAIL once a majority of masters agree. That cannot happen when half of
 /// the masters are down, so in that case a node stays down if it is flagged in several listings and
 /// healthy in none.
-pub(super) fn assume_suspects_are_up(nodes: &mut [ListedNode], views: &[NodeListing]) -> Vec<NodeId> {
+pub(super) fn assume_suspects_are_up(
+    nodes: &mut [ListedNode],
+    views: &[NodeListing],
+) -> Vec<NodeId> {
     let masters = || nodes.iter().filter(|node| node.slots().is_some());
     let is_majority_down =
         masters().filter(|node| node.is_up).count() < majority(masters().count());
@@ -23,7 +26,10 @@ pub(super) fn assume_suspects_are_up(nodes: &mut [ListedNode], views: &[NodeList
             it.flags.health == ListedHealth::Failed || it.flags.noaddr || it.port == 0
         };
         let all_agree = entries().count() > 1 && entries().all(|it| it.flags.failing());
-        if entries().any(is_suspicion) && !entries().any(is_proof) && !(is_majority_down && all_agree) {
+        if entries().any(is_suspicion)
+            && !entries().any(is_proof)
+            && !(is_majority_down && all_agree)
+        {
             node.is_up = true;
             suspected.push(node.id);
         }

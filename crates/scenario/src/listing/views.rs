@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::listing::noise::{self, NoiseLine};
-use crate::listing::entry::{self, ListedEntry, EntryError};
+use crate::listing::entry::{self, EntryError, ListedEntry};
 use crate::listing::host::ListedHost;
 use crate::listing::ids::{self, ListedIds};
 use crate::listing::lines::{TextLine, TextWord, lines};
+use crate::listing::noise::{self, NoiseLine};
 use crate::listing::reply::{self, ReplyForm};
-use crate::listing::{ListingError, TextRange, ListingErrorKind, check};
+use crate::listing::{ListingError, ListingErrorKind, TextRange, check};
 use sim_store::id::NodeId;
 
 /// The command that produced a listing.
@@ -202,10 +202,16 @@ impl ListingReader {
                 self.unreachable.extend(noise::unreachable(line));
                 self.set_fallback_error(problem, place);
             }
-            NoiseLine::Gap => self.errors.push(ListingError { problem: ListingErrorKind::Gap, place, see: None }),
+            NoiseLine::Gap => {
+                self.errors.push(ListingError { problem: ListingErrorKind::Gap, place, see: None })
+            }
             NoiseLine::Prose => self.text.prose.push(place),
             NoiseLine::Unknown => {
-                self.errors.push(ListingError { problem: ListingErrorKind::NoNode, place, see: None });
+                self.errors.push(ListingError {
+                    problem: ListingErrorKind::NoNode,
+                    place,
+                    see: None,
+                });
             }
         }
     }
@@ -226,13 +232,19 @@ impl ListingReader {
     }
 
     fn finish(mut self, lines: &[TextLine<'_>]) -> Result<ParsedListings, Vec<ListingError>> {
-        let only_unknown = self.errors.iter().all(|error| error.problem == ListingErrorKind::NoNode);
+        let only_unknown =
+            self.errors.iter().all(|error| error.problem == ListingErrorKind::NoNode);
         if self.text.views.is_empty() && only_unknown {
             let first = lines.iter().find(|line| !line.text.trim().is_empty());
-            let nothing =
-                first.map_or((ListingErrorKind::Empty, 0..0), |line| (ListingErrorKind::NoNodes, line.span()));
+            let nothing = first.map_or((ListingErrorKind::Empty, 0..0), |line| {
+                (ListingErrorKind::NoNodes, line.span())
+            });
             let (problem, span) = nothing;
-            return Err(vec![self.fallback_error.unwrap_or(ListingError { problem, place: span, see: None })]);
+            return Err(vec![self.fallback_error.unwrap_or(ListingError {
+                problem,
+                place: span,
+                see: None,
+            })]);
         }
         self.text.notes.extend(self.whole_ids.note());
         let checks = self.text.views.iter_mut().filter(|view| view.kind == ListingKind::Check);

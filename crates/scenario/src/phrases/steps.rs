@@ -134,16 +134,8 @@ pub(super) const ADVICE: &[Advice] = &[
         "a node can fail in several ways",
         "write `kill $NODES`, `pause $NODES` or `partition $NODES | rest`",
     ),
-    (
-        "disconnect|split|netsplit|block",
-        "unknown step",
-        "write `partition 7000 7003 | rest`",
-    ),
-    (
-        "reconnect|unpartition|unisolate|rejoin",
-        "unknown step",
-        "`heal` ends all partitions",
-    ),
+    ("disconnect|split|netsplit|block", "unknown step", "write `partition 7000 7003 | rest`"),
+    ("reconnect|unpartition|unisolate|rejoin", "unknown step", "`heal` ends all partitions"),
     (
         "heal NODES EOL",
         "`heal` takes paths, not nodes",

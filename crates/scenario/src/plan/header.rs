@@ -116,7 +116,12 @@ fn disks(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> DiskConfig {
         given.as_ref().map_or(default, |it| it.value)
     };
     let mut takes = |given: &Option<Located<String>>, default| {
-        reader.unit("a duration such as `5ms` or `about 5ms`", given.as_ref(), default, units::takes)
+        reader.unit(
+            "a duration such as `5ms` or `about 5ms`",
+            given.as_ref(),
+            default,
+            units::takes,
+        )
     };
     let disks = DiskConfig {
         syncs: is(&table.syncs, default.syncs),

@@ -155,15 +155,21 @@ fn check_ask(
         }
         (Some(lesson), None, _) => {
             let span = lesson.value.predict.question.span.clone();
-            let error =
-                Diagnostic::new("this question is never asked", span, "the script has no `ask` step");
+            let error = Diagnostic::new(
+                "this question is never asked",
+                span,
+                "the script has no `ask` step",
+            );
             reader.report(
                 error.hint("add an \"ask\" step where the script should pause for the question"),
             );
         }
         (Some(_), Some(first), Some(second)) => {
-            let error =
-                Diagnostic::new("duplicate `ask` step", second.span.clone(), "a lesson can only ask once");
+            let error = Diagnostic::new(
+                "duplicate `ask` step",
+                second.span.clone(),
+                "a lesson can only ask once",
+            );
             reader.report(error.see(first.span.clone(), "first asked here"));
         }
         _ => {}
@@ -184,8 +190,11 @@ fn answered(
         && !choices.iter().any(|choice| choice.value == answer.value)
     {
         let span = reader.inside_quotes(&answer.span);
-        let error =
-            Diagnostic::new("the answer is not one of the choices", span, "expected an entry of `choices`");
+        let error = Diagnostic::new(
+            "the answer is not one of the choices",
+            span,
+            "expected an entry of `choices`",
+        );
         let known = choices.iter().map(|choice| choice.value.as_str()).collect::<Vec<_>>();
         reader.report(error.maybe_hint(suggest::hint(&answer.value, known)));
     }
@@ -228,9 +237,7 @@ fn check(table: &CheckTable, given: &[String], reader: &mut ValueReader<'_>) -> 
                 place,
                 "in this check",
             );
-            reader.report(error.hint(
-                "use `answer` for a question, or `steps` to verify a goal",
-            ));
+            reader.report(error.hint("use `answer` for a question, or `steps` to verify a goal"));
             None
         }
     }
@@ -294,7 +301,10 @@ mod tests {
     #[test]
     fn invalid_checks_and_figures_are_rejected() {
         let with = |more: &str| load_with(&format!("{LESSON}\n{more}"), "'ask'").unwrap_err();
-        assert_eq!(with("check = { question = 'q' }"), "`check` needs exactly one of `answer` and `steps`");
+        assert_eq!(
+            with("check = { question = 'q' }"),
+            "`check` needs exactly one of `answer` and `steps`"
+        );
         assert_eq!(
             with("check = { question = 'q', choices = ['a'], answer = 'b' }"),
             "the answer is not one of the choices"

@@ -3,14 +3,14 @@
 //! A [`Plan`] is plain data. It is built before the simulation starts and does not depend on the
 //! runner.
 
-mod placeholders;
 mod builder;
 pub mod defects;
 pub mod directive;
 mod header;
-mod newer_commands;
 pub mod lesson;
+mod newer_commands;
 mod nodes;
+mod placeholders;
 pub mod recording;
 mod script;
 mod snapshot_test;

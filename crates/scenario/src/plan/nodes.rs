@@ -13,7 +13,7 @@ use crate::file::{ClusterTable, Directive, Directives, NodeTable, NodesConf, Sce
 use crate::located::Located;
 use crate::plan::directive::bad_directive;
 use crate::plan::{Formation, Header, NodePlan, ValueReader, defects, start, versions};
-use crate::roster::{GroupKind, DEFAULT_IP, Roster};
+use crate::roster::{DEFAULT_IP, GroupKind, Roster};
 use crate::source::ByteSpan;
 use crate::units;
 use sim_engine::network::NodeNo;
@@ -74,10 +74,14 @@ pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReade
     }
     if builder.roster.is_empty() && builder.reader.errors.is_empty() {
         let end = file.script.span.start;
-        let error = Diagnostic::new("the scenario has no nodes", end..end, "expected `[cluster]` or `[[node]]`");
-        builder
-            .reader
-            .report(error.hint("add `[cluster]` with `masters = 3`, or one `[[node]]` table per node"));
+        let error = Diagnostic::new(
+            "the scenario has no nodes",
+            end..end,
+            "expected `[cluster]` or `[[node]]`",
+        );
+        builder.reader.report(
+            error.hint("add `[cluster]` with `masters = 3`, or one `[[node]]` table per node"),
+        );
     }
     let (earlier, own) = builder.reader.errors.split_at(before);
     let is_complete = !builder.roster.is_empty()
@@ -141,7 +145,11 @@ impl Builder<'_, '_> {
         }
         if let Some(zones) = &cluster.zone_hosts {
             let message = "`zone-hosts` has no effect";
-            let error = Diagnostic::new(message, zones.span.clone(), "only applies to a cluster defined by `nodes`");
+            let error = Diagnostic::new(
+                message,
+                zones.span.clone(),
+                "only applies to a cluster defined by `nodes`",
+            );
             self.reader.report(error.hint("use `zones` to distribute the nodes across zones"));
         }
         if masters == 0 {
@@ -181,7 +189,9 @@ impl Builder<'_, '_> {
     /// servers.
     fn must_be_in_cluster_mode(&mut self) {
         let directive = self.shared.0.iter().rfind(|directive| directive.is(CLUSTER_ENABLED));
-        let Some(directive) = directive.filter(|directive| directive.value.value.eq_ignore_ascii_case("no")) else {
+        let Some(directive) =
+            directive.filter(|directive| directive.value.value.eq_ignore_ascii_case("no"))
+        else {
             return;
         };
         let message = "standalone servers cannot form a cluster";
@@ -196,7 +206,8 @@ impl Builder<'_, '_> {
     /// each goes to the next zone.
     fn assign_zones(&mut self, zones: &[Located<String>], span: &ByteSpan, masters: usize) {
         if zones.is_empty() {
-            let error = Diagnostic::new("`zones` is empty", span.clone(), "expected at least one zone");
+            let error =
+                Diagnostic::new("`zones` is empty", span.clone(), "expected at least one zone");
             self.reader.report(error.hint("list the zones, as in `zones = [\"a\", \"b\", \"c\"]`"));
             return;
         }
@@ -207,7 +218,8 @@ impl Builder<'_, '_> {
                 self.reader.report(error.see(first.span.clone(), "first listed here"));
             }
         }
-        let wrong = zones.iter().filter(|zone| !self.check_group_name(GroupKind::Zone, zone)).count();
+        let wrong =
+            zones.iter().filter(|zone| !self.check_group_name(GroupKind::Zone, zone)).count();
         if wrong > 0 {
             return;
         }
@@ -266,7 +278,9 @@ impl Builder<'_, '_> {
     }
 
     fn port_out_of_range(&mut self, key: &str, span: ByteSpan) {
-        let label = format!("must be between 1 and {PORT_MAX}, because the bus port is {BUS_OFFSET} higher");
+        let label = format!(
+            "must be between 1 and {PORT_MAX}, because the bus port is {BUS_OFFSET} higher"
+        );
         self.reader.report(Diagnostic::new(format!("`{key}` is out of range"), span, label));
     }
 
@@ -280,7 +294,8 @@ impl Builder<'_, '_> {
         if config.mode == Mode::Standalone {
             self.reject_cluster_keys(node);
         }
-        let ip = self.reader.unit("a unicast IP address", node.ip.as_ref(), DEFAULT_IP, units::address);
+        let ip =
+            self.reader.unit("a unicast IP address", node.ip.as_ref(), DEFAULT_IP, units::address);
         let address = SocketAddr::new(ip, port);
         if node.member.as_ref().is_some_and(|member| member.value) {
             return self.change_member(node, address, config);
@@ -331,7 +346,9 @@ impl Builder<'_, '_> {
         let id = node.id.as_ref().map(|id| &id.span);
         let nodes_conf = node.nodes_conf.as_ref().map(|conf| &conf.span);
         let defects = node.defects.as_ref().map(|defects| &defects.span);
-        for (what, span) in [("a node ID", id), ("a nodes.conf", nodes_conf), ("injected defects", defects)] {
+        for (what, span) in
+            [("a node ID", id), ("a nodes.conf", nodes_conf), ("injected defects", defects)]
+        {
             if let Some(span) = span {
                 let message = format!("a standalone server cannot have {what}");
                 let label = "this node has `cluster-enabled = false`";
@@ -344,7 +361,8 @@ impl Builder<'_, '_> {
     fn clock_offset(&mut self, text: Option<&Located<String>>) -> i64 {
         let offset = self.reader.unit("a duration", text, 0, units::signed_duration);
         let shown = self.header.start.0.checked_add_signed(offset);
-        if let Some(text) = text.filter(|_| !shown.map(Wall).is_some_and(units::is_supported_date)) {
+        if let Some(text) = text.filter(|_| !shown.map(Wall).is_some_and(units::is_supported_date))
+        {
             let span = self.reader.inside_quotes(&text.span);
             let message = "`clock-offset` is out of range";
             let label = "the clock must stay between the years 1970 and 2099";
@@ -417,7 +435,8 @@ impl Builder<'_, '_> {
                 }
             }
         }
-        let is_explicit = lines.iter().any(|(name, _)| name.eq_ignore_ascii_case("cluster-enabled"));
+        let is_explicit =
+            lines.iter().any(|(name, _)| name.eq_ignore_ascii_case("cluster-enabled"));
         if config.mode == Mode::Cluster && !is_explicit {
             // Redis defaults to `no`, so a cluster node's redis.conf must contain this line.
             lines.insert(1, ("cluster-enabled".to_owned(), "yes".to_owned()));
@@ -491,7 +510,11 @@ impl Builder<'_, '_> {
             )),
             (NodesConf::Exists(true), None) => {
                 let message = "`nodes-conf = true` requires an `id`";
-                let error = Diagnostic::new(message, conf.span.clone(), "the file must contain the node's ID");
+                let error = Diagnostic::new(
+                    message,
+                    conf.span.clone(),
+                    "the file must contain the node's ID",
+                );
                 self.reader.report(error.hint("add an `id` to this node"));
                 None
             }
@@ -532,7 +555,10 @@ fn too_many(
         let message = format!("not enough ports for {count} nodes");
         (message, format!("ports {first} to {PORT_MAX} allow at most {available} nodes"))
     } else if count > NODES_MAX {
-        (format!("too many nodes: {count}"), format!("the maximum is {NODES_MAX}, including replicas"))
+        (
+            format!("too many nodes: {count}"),
+            format!("the maximum is {NODES_MAX}, including replicas"),
+        )
     } else {
         return None;
     };

@@ -12,7 +12,7 @@ use crate::plan::{PlannedStep, ValueReader};
 use crate::roster::Roster;
 use crate::source::{ByteSpan, Source};
 use crate::step::{self, Command, Context, Entry, LetValue, Step, TypedLine};
-use crate::template::{self, PlaceholderValue, BoundValue};
+use crate::template::{self, BoundValue, PlaceholderValue};
 use crate::units::plural;
 use crate::words::Line;
 use sim_engine::network::NodeNo;
@@ -50,8 +50,11 @@ pub(super) fn read(
     // Invalid entries were removed and already reported. A generated script has no span, and may be
     // empty because its steps are added later.
     if script.value.steps.is_empty() && !script.span.is_empty() && reader.errors.is_empty() {
-        let error =
-            Diagnostic::new("the script has no steps", script.span.clone(), "expected at least one step");
+        let error = Diagnostic::new(
+            "the script has no steps",
+            script.span.clone(),
+            "expected at least one step",
+        );
         reader.report(error.hint("add steps, such as `steps = [\"start all\", \"wait 5s\"]`"));
     }
     Script { steps, gaps }
@@ -141,7 +144,8 @@ impl StepReader<'_, '_> {
         match (words.next(), words.next()) {
             (Some("let"), Some(name)) => {
                 let is_number = text.contains("epoch") || text.contains("cluster_");
-                let example = if is_number { BoundValue::Number(1) } else { BoundValue::Node(NodeNo(0)) };
+                let example =
+                    if is_number { BoundValue::Number(1) } else { BoundValue::Node(NodeNo(0)) };
                 self.names.insert(name.to_owned(), example);
             }
             (Some("wait"), Some("for")) => self.invalid.push(span.start),
@@ -185,10 +189,15 @@ impl StepReader<'_, '_> {
         let rounds = table.repeat.value;
         let total = (block.len() as u64).saturating_mul(rounds).saturating_add(before as u64);
         if rounds == 0 || table.steps.is_empty() {
-            let error =
-                Diagnostic::new("empty `repeat` block", span.clone(), "expected at least one step and one repetition");
+            let error = Diagnostic::new(
+                "empty `repeat` block",
+                span.clone(),
+                "expected at least one step and one repetition",
+            );
             self.invalid.push(span.start);
-            self.reader.report(error.hint("a valid block looks like `{ repeat = 3, steps = [\"wait 1s\"] }`"));
+            self.reader.report(
+                error.hint("a valid block looks like `{ repeat = 3, steps = [\"wait 1s\"] }`"),
+            );
             return Vec::new();
         }
         if total > STEPS_MAX {

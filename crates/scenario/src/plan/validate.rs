@@ -13,13 +13,15 @@ use std::collections::BTreeSet;
 
 use crate::condition::{Condition, PeerStatus};
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::inquiry::{QueryTarget, ClientQuery};
+use crate::inquiry::{ClientQuery, QueryTarget};
 use crate::plan::validate::faults::FaultsInForce;
 use crate::plan::validate::reach::KnownAddresses;
 use crate::plan::{Formation, NodePlan, Plan, PlannedStep};
 use crate::roster::Roster;
 use crate::source::ByteSpan;
-use crate::step::{Command, CliRunMode, LetValue, Pattern, ProcessAction, RedisCli, Step, check_name};
+use crate::step::{
+    CliRunMode, Command, LetValue, Pattern, ProcessAction, RedisCli, Step, check_name,
+};
 use crate::units::human;
 use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
@@ -40,7 +42,11 @@ pub(super) fn check(
     let workloads = if knows_workloads { plan.workloads.as_slice() } else { &[] };
     let formed = plan.formation.map_or(0, Formation::nodes);
     let status = |node: NodeNo| {
-        if u64::from(node.0) < formed { KnownStatus::Running(None) } else { KnownStatus::NeverStarted }
+        if u64::from(node.0) < formed {
+            KnownStatus::Running(None)
+        } else {
+            KnownStatus::NeverStarted
+        }
     };
     let mut check = ScriptCheck {
         roster,
@@ -151,12 +157,7 @@ struct ScriptCheck<'a> {
 }
 
 impl ScriptCheck<'_> {
-    fn report(
-        &mut self,
-        message: impl Into<String>,
-        step: &PlannedStep,
-        label: impl Into<String>,
-    ) {
+    fn report(&mut self, message: impl Into<String>, step: &PlannedStep, label: impl Into<String>) {
         self.errors.push(Diagnostic::new(message, step.span.clone(), label));
     }
 
@@ -188,7 +189,10 @@ impl ScriptCheck<'_> {
         }
         if let Step::Pattern(Pattern::Random(partitions)) = &step.step {
             if partitions.until <= self.earliest && was_in_time {
-                let label = format!("the script cannot reach this step before +{}", human(Span(self.earliest.0)));
+                let label = format!(
+                    "the script cannot reach this step before +{}",
+                    human(Span(self.earliest.0))
+                );
                 self.report("the random partitions end before they start", step, label);
             }
             if step.after.is_none() {
@@ -452,7 +456,11 @@ impl ScriptCheck<'_> {
             Condition::Sees(node, other, status) => {
                 self.must_be_member(*node, "expected a cluster node", step);
                 if *status != PeerStatus::Unknown {
-                    self.must_be_member(*other, "a standalone server never appears in CLUSTER NODES", step);
+                    self.must_be_member(
+                        *other,
+                        "a standalone server never appears in CLUSTER NODES",
+                        step,
+                    );
                 }
                 self.require_started(*node, step);
             }
@@ -472,7 +480,9 @@ impl ScriptCheck<'_> {
         match &inquiry.asked {
             QueryTarget::Running => self.require_any_started(step),
             QueryTarget::Cluster(node) => self.require_started(*node, step),
-            QueryTarget::Nodes(nodes) => nodes.iter().for_each(|&node| self.require_started(node, step)),
+            QueryTarget::Nodes(nodes) => {
+                nodes.iter().for_each(|&node| self.require_started(node, step))
+            }
         }
         self.track_fatal_command(inquiry.command_at(0));
     }
@@ -487,17 +497,24 @@ impl ScriptCheck<'_> {
     fn require_any_started(&mut self, step: &PlannedStep) {
         if self.status.iter().all(|status| *status == KnownStatus::NeverStarted) {
             let message = "no node has been started yet";
-            let error = Diagnostic::new(message, step.span.clone(), "this step needs a running node")
-                .about(Topic::NeverStarted);
-            self.errors.push(error.hint(
-                "add `start all` before this step, or set `formed = true` in `[cluster]`",
-            ));
+            let error =
+                Diagnostic::new(message, step.span.clone(), "this step needs a running node")
+                    .about(Topic::NeverStarted);
+            self.errors.push(
+                error.hint(
+                    "add `start all` before this step, or set `formed = true` in `[cluster]`",
+                ),
+            );
         }
     }
 
     fn require_started(&mut self, node: NodeNo, step: &PlannedStep) {
         if self.status[node.index()] == KnownStatus::NeverStarted {
-            self.errors.push(self.never_started(node, step, "this step needs the node to be running"));
+            self.errors.push(self.never_started(
+                node,
+                step,
+                "this step needs the node to be running",
+            ));
         }
     }
 
@@ -535,7 +552,9 @@ fn impossible(
         (ProcessAction::Pause, KnownStatus::Paused(by)) => {
             Some(("is already paused", Some(by.clone())))
         }
-        (ProcessAction::Resume, KnownStatus::Running(since)) => Some(("is not paused", since.clone())),
+        (ProcessAction::Resume, KnownStatus::Running(since)) => {
+            Some(("is not paused", since.clone()))
+        }
         _ => None,
     }
 }

@@ -68,7 +68,11 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
         let span =
             table.keys.as_ref().or(table.clients.as_ref()).map_or(0..0, |at| at.span.clone());
         let label = format!("{clients} clients with {keys} keys each");
-        reader.report(Diagnostic::new(format!("too many keys: the maximum is {KEYS_MAX}"), span, label));
+        reader.report(Diagnostic::new(
+            format!("too many keys: the maximum is {KEYS_MAX}"),
+            span,
+            label,
+        ));
     }
     let mut settings = Settings {
         clients,
@@ -113,7 +117,9 @@ fn settings(table: &WorkloadTable, roster: &Roster, reader: &mut ValueReader<'_>
         let message = "`pipeline` is too large";
         let label = format!("expected at most {}", keys.min(PIPELINE_MAX));
         let error = Diagnostic::new(message, pipeline.span.clone(), label);
-        reader.report(error.hint("each key can have only one command in flight; raise `keys` or lower `pipeline`"));
+        reader.report(error.hint(
+            "each key can have only one command in flight; raise `keys` or lower `pipeline`",
+        ));
     }
     settings
 }
@@ -184,7 +190,8 @@ fn pace(table: &WorkloadTable, default: Pace, reader: &mut ValueReader<'_>) -> P
         (None, Some(_)) => Pace::Unbounded,
         (Some(rate), Some(unbounded)) => {
             let message = "`rate` cannot be used with `unbounded = true`";
-            let error = Diagnostic::new(message, unbounded.span.clone(), "remove one of the two keys");
+            let error =
+                Diagnostic::new(message, unbounded.span.clone(), "remove one of the two keys");
             reader.report(error.see(rate.span.clone(), "`rate` is set here"));
             default
         }
@@ -195,7 +202,9 @@ fn pace(table: &WorkloadTable, default: Pace, reader: &mut ValueReader<'_>) -> P
             let message = "`rate` is out of range";
             let label = format!("must be between 1 and {RATE_MAX} commands per second");
             let error = Diagnostic::new(message, rate.span.clone(), label);
-            reader.report(error.hint("use `unbounded = true` to send commands as fast as the replies arrive"));
+            reader.report(
+                error.hint("use `unbounded = true` to send commands as fast as the replies arrive"),
+            );
             default
         }
     }
@@ -220,7 +229,8 @@ fn quorum(table: &WorkloadTable, reader: &mut ValueReader<'_>) -> Option<Quorum>
     let Some(wait) = &table.wait else {
         if let Some(limit) = limit {
             let message = "`wait-limit` requires `wait`";
-            let error = Diagnostic::new(message, limit.span.clone(), "has no effect without `wait`");
+            let error =
+                Diagnostic::new(message, limit.span.clone(), "has no effect without `wait`");
             reader.report(error.hint("add `wait = 1` to wait for one replica"));
         }
         return None;

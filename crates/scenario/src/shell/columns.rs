@@ -2,7 +2,7 @@
 
 use regex_automata::meta::Regex;
 
-use super::options::{self, ParsedArg, KnownOption, flag, value};
+use super::options::{self, KnownOption, ParsedArg, flag, value};
 use super::pattern::{self, Syntax};
 use super::{RefusedCommand, joined, lines};
 
@@ -98,7 +98,11 @@ fn ranges(at: usize, text: &str) -> Result<Vec<(usize, usize)>, RefusedCommand> 
     };
     let ranges: Option<Vec<_>> = text.split(',').map(range).collect();
     ranges.ok_or_else(|| {
-        RefusedCommand::new(at, format!("invalid list `{text}`"), "expected numbers or ranges, starting at 1")
+        RefusedCommand::new(
+            at,
+            format!("invalid list `{text}`"),
+            "expected numbers or ranges, starting at 1",
+        )
     })
 }
 
@@ -144,7 +148,11 @@ impl Awk {
             }
         }
         let Some((at, text)) = program else {
-            return Err(RefusedCommand::new(0, "`awk` needs a program", "expected a program such as `'{print $1}'`"));
+            return Err(RefusedCommand::new(
+                0,
+                "`awk` needs a program",
+                "expected a program such as `'{print $1}'`",
+            ));
         };
         let (lines, columns) = read_program(text).ok_or_else(|| {
             let label = "expected `{print $1, $2}`, optionally after `/PATTERN/`";

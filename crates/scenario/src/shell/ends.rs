@@ -1,7 +1,7 @@
 //! `head`, `tail` and `wc`.
 
 use super::RefusedCommand;
-use super::options::{self, ParsedArg, KnownOption, NUMBER, flag, number, value};
+use super::options::{self, KnownOption, NUMBER, ParsedArg, flag, number, value};
 
 const ENDS: [KnownOption; 5] = [
     value('n', "lines"),

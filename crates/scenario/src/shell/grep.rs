@@ -6,7 +6,7 @@ use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 use regex_automata::{Anchored, Input, MatchKind};
 
-use super::options::{self, ParsedArg, KnownOption, NUMBER, OptionValue, flag, number, value};
+use super::options::{self, KnownOption, NUMBER, OptionValue, ParsedArg, flag, number, value};
 use super::pattern::{self, Syntax};
 use super::{FilterOutput, RefusedCommand, lines};
 use sim_engine::admin::ExitCode;
@@ -91,7 +91,11 @@ impl Grep {
         }
         if patterns.is_empty() {
             if operands.is_empty() {
-                return Err(RefusedCommand::new(0, "`grep` needs a pattern", "expected a pattern after the options"));
+                return Err(RefusedCommand::new(
+                    0,
+                    "`grep` needs a pattern",
+                    "expected a pattern after the options",
+                ));
             }
             patterns.push(operands.remove(0));
         }
@@ -101,11 +105,11 @@ impl Grep {
         let mut either = Vec::new();
         for &(at, pattern) in &patterns {
             let translated = pattern::translate(pattern, style.syntax);
-            let wrong = |problem: &str| {
-                RefusedCommand::new(at, "invalid or unsupported pattern", problem)
-            };
+            let wrong =
+                |problem: &str| RefusedCommand::new(at, "invalid or unsupported pattern", problem);
             let translated = format!("(?:{})", translated.map_err(wrong)?);
-            regex(&translated, MatchKind::All).map_err(|_| wrong("the pattern is malformed or too large"))?;
+            regex(&translated, MatchKind::All)
+                .map_err(|_| wrong("the pattern is malformed or too large"))?;
             either.push(translated);
         }
         let mut all = either.join("|");

@@ -56,7 +56,11 @@ pub(super) fn read<'w>(
     while let Some((at, word)) = rest.next() {
         let mut next_word = || match rest.next() {
             Some((_, value)) => Ok(value),
-            None => Err(RefusedCommand::new(at, format!("`{word}` needs a value"), "expected a value after this option")),
+            None => Err(RefusedCommand::new(
+                at,
+                format!("`{word}` needs a value"),
+                "expected a value after this option",
+            )),
         };
         if only_operands || word == "-" || !word.starts_with('-') {
             found.push((at, ParsedArg::Operand(word)));
@@ -110,8 +114,13 @@ fn unknown(at: usize, option: &str) -> RefusedCommand {
 
 /// Parses the numeric value of an option.
 pub(super) fn number(at: usize, text: &str) -> Result<usize, RefusedCommand> {
-    text.parse()
-        .map_err(|_| RefusedCommand::new(at, format!("invalid number `{text}`"), "expected a non-negative integer"))
+    text.parse().map_err(|_| {
+        RefusedCommand::new(
+            at,
+            format!("invalid number `{text}`"),
+            "expected a non-negative integer",
+        )
+    })
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::io::Write as _;
 
-use super::options::{self, ParsedArg, KnownOption, flag, value};
+use super::options::{self, KnownOption, ParsedArg, flag, value};
 use super::{RefusedCommand, joined, lines};
 
 const SORT: [KnownOption; 5] = [

@@ -1,7 +1,7 @@
 //! `tr`, which operates on bytes as the GNU version does.
 
 use super::RefusedCommand;
-use super::options::{self, ParsedArg, KnownOption, flag};
+use super::options::{self, KnownOption, ParsedArg, flag};
 
 const OPTIONS: [KnownOption; 2] = [flag('d', "delete"), flag('s', "squeeze-repeats")];
 
@@ -61,8 +61,9 @@ impl Translate {
 
 /// Expands a set of characters, ranges or a class into bytes.
 fn set(at: usize, text: &str) -> Result<Vec<u8>, RefusedCommand> {
-    let refused =
-        |problem: &str| RefusedCommand::new(at, format!("unsupported set `{text}`: {problem}"), "not simulated");
+    let refused = |problem: &str| {
+        RefusedCommand::new(at, format!("unsupported set `{text}`: {problem}"), "not simulated")
+    };
     let range = |low: u8, high: u8| (low..=high).collect::<Vec<u8>>();
     match text {
         "[:upper:]" => return Ok(range(b'A', b'Z')),

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use crate::condition::Condition;
-use crate::inquiry::{QueryTarget, ClientQuery, ReplyCheck};
-use crate::step::{Command, CliRunMode, RedisCli, Step};
+use crate::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
+use crate::step::{CliRunMode, Command, RedisCli, Step};
 use crate::units::SpanRange;
 use crate::words::ArgTemplate;
 use sim_engine::network::NodeNo;
@@ -69,7 +69,8 @@ impl Step {
     /// Builds `wait until NODE info FIELD = VALUE within 1m`.
     #[must_use]
     pub fn wait_for_info(node: NodeNo, field: &str, value: &str, within: Span) -> Step {
-        let (field, test) = (Some(field.to_owned()), ReplyCheck::Equal(ArgTemplate::plain(value.to_owned())));
+        let (field, test) =
+            (Some(field.to_owned()), ReplyCheck::Equal(ArgTemplate::plain(value.to_owned())));
         let info = ClientQuery::new(QueryTarget::Nodes(vec![node]), argv!["info", "everything"]);
         Step::WaitReply(ClientQuery { field, test, ..info }, Some(within))
     }

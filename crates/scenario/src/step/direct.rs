@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 use crate::diagnostic::Diagnostic;
 use crate::roster::DEFAULT_IP;
-use crate::step::{Command, CliRunMode, RedisCli, Step, check_name};
+use crate::step::{CliRunMode, Command, RedisCli, Step, check_name};
 use crate::suggest;
 use crate::words::{Cursor, Word, expand};
 use sim_engine::network::NodeNo;
@@ -27,8 +27,11 @@ pub(super) fn on_node(cursor: &mut Cursor<'_>, on: &Word) -> Result<Step, Diagno
     let is_all = cursor.take_if("all").is_some();
     let nodes = if is_all { Vec::new() } else { cursor.node_list()? };
     let &[node] = nodes.as_slice() else {
-        let error =
-            Diagnostic::new("redis-cli can only connect to one node", cursor.last_span(), "expected a single node");
+        let error = Diagnostic::new(
+            "redis-cli can only connect to one node",
+            cursor.last_span(),
+            "expected a single node",
+        );
         let hint = "write a step for each node, or use `send on 7000 7001 COMMAND`, which does not print the replies";
         return Err(error.hint(hint));
     };
@@ -93,7 +96,7 @@ impl RedisCli {
         self.line.splitn(options + 2, ' ').last().unwrap_or_default()
     }
 
-    /// Turns a [direct](Manner::Direct) command into an ordinary run of redis-cli that connects to `address`.
+    /// Turns a [direct](CliRunMode::Direct) command into an ordinary run of redis-cli that connects to `address`.
     #[must_use]
     pub fn connected_to(&self, address: SocketAddr) -> RedisCli {
         let (options, command) = self.words.split_at(self.words.len() - self.command().len());

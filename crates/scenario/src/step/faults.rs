@@ -12,8 +12,8 @@ use crate::units::{self, InvalidValue};
 use crate::words::{Cursor, Word};
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
+use sim_engine::world::interception::{Interception, MessageMatch};
 use sim_engine::world::points::{Armed, DeathKind, Point};
-use sim_engine::world::interception::{MessageMatch, Interception};
 use sim_node::Milestone;
 use sim_node::wire::packet::MessageType;
 use sim_store::rules::Version;
@@ -63,7 +63,9 @@ pub(super) fn drop_next(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
     let count = cursor.value("a number of messages", count)? as u32;
     let kind = message(cursor)?;
     let (from, to) = endpoints(cursor, |_| false)?;
-    Ok(each_path(&from, &to, |from, to| Fault::Trap((from, to, kind.into()), Interception::Lose(count))))
+    Ok(each_path(&from, &to, |from, to| {
+        Fault::Trap((from, to, kind.into()), Interception::Lose(count))
+    }))
 }
 
 /// Parses `hold TYPE NODE… -> NODE…`.

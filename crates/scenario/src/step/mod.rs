@@ -23,12 +23,12 @@ mod build;
 mod client;
 mod conjunction;
 mod direct;
+mod faults;
 mod name;
 mod network;
 mod pasted;
 mod pattern;
 mod process;
-mod faults;
 mod shell;
 mod text;
 mod timing;
@@ -45,7 +45,7 @@ pub use process::ProcessAction;
 pub use text::Renaming;
 pub use text::{UnwritableStep, schedule_lines};
 pub(crate) use text::{times, typed as typed_text};
-pub use typed::{Command, ShownFile, CliRunMode, RedisCli, TypedLine};
+pub use typed::{CliRunMode, Command, RedisCli, ShownFile, TypedLine};
 pub(crate) use typed::{check_name, not_modelled};
 pub use workload::{Operand as WorkloadOperand, WorkloadAssertion};
 
@@ -339,7 +339,8 @@ pub fn from_verb(line: &str) -> impl Iterator<Item = &str> {
 /// Returns the verb of a line in its canonical wording: `kill` for `crash 7002`, `redis-cli` for a Redis command.
 #[must_use]
 pub fn canonical_verb(text: &str) -> Option<String> {
-    let line = normalise_line(Line::new(text.to_owned(), 0..text.len(), &Source::new("", text))).ok()?;
+    let line =
+        normalise_line(Line::new(text.to_owned(), 0..text.len(), &Source::new("", text))).ok()?;
     let verb = from_verb(&line.text).next()?;
     Some(if verb == "on" || is_direct(verb) { "redis-cli" } else { verb }.to_owned())
 }
@@ -392,15 +393,15 @@ fn parse_step(cursor: &mut Cursor<'_>) -> Result<Step, Diagnostic> {
 fn unknown_verb(verb: &Word) -> Diagnostic {
     let message = format!("unknown step `{}`", verb.text);
     let hint = match verb.text.as_str() {
-        text if text.starts_with('>') => Some("an input line must start with `> `, including the space".to_owned()),
+        text if text.starts_with('>') => {
+            Some("an input line must start with `> `, including the space".to_owned())
+        }
         text if shell::hint_for(text).is_some() => shell::hint_for(text).map(str::to_owned),
         text => Some(match suggest::nearest(text, verbs().chain(["cluster"])) {
             Some(near) => format!("did you mean `{near}`?"),
-            None => {
-                "a step is a fault such as `kill 7000`, `wait …`, `expect …` or a Redis \
+            None => "a step is a fault such as `kill 7000`, `wait …`, `expect …` or a Redis \
                     command; see `sim help steps` for the full list"
-                    .to_owned()
-            }
+                .to_owned(),
         }),
     };
     Diagnostic::new(message, verb.span.clone(), "expected a step").maybe_hint(hint)
@@ -412,5 +413,9 @@ fn note(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
 }
 
 fn nested_at(_: &mut Cursor<'_>, verb: &Word) -> Result<Step, Diagnostic> {
-    Err(Diagnostic::new("a step can have only one time prefix", verb.span.clone(), "unexpected second prefix"))
+    Err(Diagnostic::new(
+        "a step can have only one time prefix",
+        verb.span.clone(),
+        "unexpected second prefix",
+    ))
 }

@@ -109,7 +109,11 @@ pub(super) fn endpoints(
     let both = from.iter().find(|node| to.contains(node));
     if let Some(&both) = both.filter(|_| !cursor.is_example()) {
         let message = format!("node {} is on both sides", cursor.roster().name(both));
-        return Err(Diagnostic::new(message, arrow.span.clone(), "a node has no network path to itself"));
+        return Err(Diagnostic::new(
+            message,
+            arrow.span.clone(),
+            "a node has no network path to itself",
+        ));
     }
     Ok((from, to))
 }
@@ -147,9 +151,10 @@ fn path_spec(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
             Site::Clients => {
                 ("clients are on both sides".to_owned(), "there is no traffic between clients")
             }
-            _ => {
-                (format!("node {} is on both sides", site_name(cursor, both)), "a node has no network path to itself")
-            }
+            _ => (
+                format!("node {} is on both sides", site_name(cursor, both)),
+                "a node has no network path to itself",
+            ),
         };
         return Err(Diagnostic::new(message, arrow, label));
     }

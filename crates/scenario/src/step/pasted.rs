@@ -73,7 +73,8 @@ fn shell_prompt(text: &str) -> Option<usize> {
         let command = text[end..].trim_start();
         let is_alone = text[..end - 1].ends_with(char::is_whitespace);
         let ends_prompt = !is_alone || text[..end].ends_with(['$', '%']);
-        let is_typed = command.split_whitespace().next().is_some_and(|word| SHELL_PROGRAMS.contains(&word));
+        let is_typed =
+            command.split_whitespace().next().is_some_and(|word| SHELL_PROGRAMS.contains(&word));
         (is_typed && ends_prompt && command.len() < text.len() - end)
             .then(|| text.len() - command.len())
     })

@@ -59,7 +59,8 @@ const REFUSED: [(&str, &str, &str); 10] = [
     ("|", "expected a program after `|`", "add a program, as in `| grep master`"),
 ];
 const SEPARATE: &str = "write each command as a separate step";
-const PRINTED: &str = "remove the redirection; output is printed, and `expect output contains …` can check it";
+const PRINTED: &str =
+    "remove the redirection; output is printed, and `expect output contains …` can check it";
 const NAMES: &str = "write the value, or use a `let` name such as `{victim.port}`; for literal text, use single quotes";
 
 /// Shell commands and keywords that are not steps, each with a hint.
@@ -92,8 +93,7 @@ const VARIABLES: [(&str, &str); 2] = [
     ("REDISCLI_CLUSTER_YES", "use the `--cluster-yes` option instead"),
 ];
 const VALUE: &str = "variables are not supported; write the value where it is used";
-const LOOP: &str =
-    "use `{ repeat = 3, steps = […] }` to repeat steps, or `{0..99}` for a range of numbers in a command";
+const LOOP: &str = "use `{ repeat = 3, steps = […] }` to repeat steps, or `{0..99}` for a range of numbers in a command";
 const FILES: &str =
     "use `cat 7000/redis.log | grep fail` to search a node's file, or `log 7000` to print its log";
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::diagnostic::Diagnostic;
-use crate::step::{Command, CliRunMode, ProcessAction, Step};
+use crate::step::{CliRunMode, Command, ProcessAction, Step};
 use crate::units;
 use crate::words::{Word, bad_value};
 use sim_engine::world::schedule::NetworkBaseline;

@@ -151,7 +151,11 @@ pub(super) fn attach_filters(
 ) -> Result<(), Diagnostic> {
     let refuse = |why: &str| {
         let pipe = line.text.find('|').unwrap_or(0);
-        Err(Diagnostic::new("the output of this step cannot be piped", line.source_span(pipe..pipe + 1), why))
+        Err(Diagnostic::new(
+            "the output of this step cannot be piped",
+            line.source_span(pipe..pipe + 1),
+            why,
+        ))
     };
     match step {
         _ if filters.is_empty() => Ok(()),
@@ -179,7 +183,8 @@ pub(super) fn redis_cli(cursor: &mut Cursor<'_>, program: &Word) -> Result<Step,
 
 /// Parses `abort after REQUESTS: redis-cli --cluster …`.
 pub(super) fn abort(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    const EXAMPLE: &str = "the step looks like `abort after 12: redis-cli --cluster fix 127.0.0.1:7000`";
+    const EXAMPLE: &str =
+        "the step looks like `abort after 12: redis-cli --cluster fix 127.0.0.1:7000`";
     const REQUESTS: &str = "a number of requests, followed by `:`";
     cursor.keyword("after")?;
     let word = cursor.take(REQUESTS).map_err(|diagnostic| diagnostic.hint(EXAMPLE))?;
@@ -255,7 +260,11 @@ fn check_mode(words: &[Word]) -> Result<(), Diagnostic> {
     let Some(option) = unsimulated_mode(&texts) else { return Ok(()) };
     let span = words.iter().find(|word| word.text == option).map(|word| word.span.clone());
     let label = "only commands and `--cluster` are supported";
-    Err(Diagnostic::new(format!("unsupported redis-cli mode `{option}`"), span.unwrap_or_default(), label))
+    Err(Diagnostic::new(
+        format!("unsupported redis-cli mode `{option}`"),
+        span.unwrap_or_default(),
+        label,
+    ))
 }
 
 /// Rejects ports and addresses that no node ever has, since they are almost certainly typos.

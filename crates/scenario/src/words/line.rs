@@ -95,7 +95,8 @@ impl Line {
     /// Returns a range of the line as a new line.
     #[must_use]
     pub fn part(&self, range: ByteSpan) -> Line {
-        let meant = self.literal_braces.iter().filter(|at| range.contains(at)).map(|at| at - range.start);
+        let meant =
+            self.literal_braces.iter().filter(|at| range.contains(at)).map(|at| at - range.start);
         Line {
             text: self.text[range.clone()].to_owned(),
             span: self.source_span(range.clone()),
@@ -171,11 +172,7 @@ impl Line {
                     word.quoted = true;
                     if !self.unquote(c, escapes, &mut chars, word) {
                         let span = self.source_span(at..self.text.len());
-                        return Err(Diagnostic::new(
-                            "unclosed quote",
-                            span,
-                            "opened here",
-                        ));
+                        return Err(Diagnostic::new("unclosed quote", span, "opened here"));
                     }
                 }
                 '\\' => word.text.extend(chars.next().map(|(_, c)| c)),

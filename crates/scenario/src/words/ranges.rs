@@ -4,7 +4,8 @@ use crate::diagnostic::Diagnostic;
 use crate::words::Word;
 use sim_store::slot::SLOTS;
 
-const EXAMPLES: &str = "write a range such as `{0..99}` or `{0..16383..5}`, or quote it to use it literally";
+const EXAMPLES: &str =
+    "write a range such as `{0..99}` or `{0..16383..5}`, or quote it to use it literally";
 
 /// Expands ranges such as `{1..4}` and `{0..9..3}` into one word per number. Quoted and doubled
 /// braces are not expanded.
@@ -43,7 +44,9 @@ fn range(word: &Word) -> Result<Option<(u16, u16, usize)>, Diagnostic> {
             Ok(Some((low, high, usize::from(step))))
         }
         [_, _, 0] => wrong("the step must not be 0".to_owned()),
-        [low, high, ..] if low > high => wrong(format!("the start is greater than the end ({high})")),
+        [low, high, ..] if low > high => {
+            wrong(format!("the start is greater than the end ({high})"))
+        }
         _ => wrong(format!("the maximum is {}", SLOTS - 1)),
     }
 }

@@ -1,6 +1,6 @@
 //! BITFIELD and BITFIELD_RO.
 
-use crate::commands::bits::{SKIPS_UNCHANGED_BITS, bit, offset, grow_to_bit, set_bit};
+use crate::commands::bits::{SKIPS_UNCHANGED_BITS, bit, grow_to_bit, offset, set_bit};
 use crate::commands::{CommandError, CommandResult, Db, string};
 use crate::resp3::Reply;
 use crate::text::number;

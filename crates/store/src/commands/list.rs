@@ -128,8 +128,8 @@ pub fn lindex(db: &mut Db<'_>) -> CommandResult {
 pub fn lset(db: &mut Db<'_>) -> CommandResult {
     let (key, index, element) = (db.key(1), db.arg(2), db.arg(3));
     let list = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
-    let at =
-        resolve_index(integer(index)?, list.len()).ok_or(CommandError::fixed("ERR index out of range"))?;
+    let at = resolve_index(integer(index)?, list.len())
+        .ok_or(CommandError::fixed("ERR index out of range"))?;
     list.set(at, element.to_vec());
     changed(db, key, 1);
     Ok(Reply::ok())

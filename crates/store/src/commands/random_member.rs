@@ -56,7 +56,8 @@ impl Db<'_> {
             let count = usize::try_from(count).unwrap_or(usize::MAX).min(len);
             // A partial Fisher-Yates shuffle that only stores the swapped indices.
             let mut exchanged = BTreeMap::new();
-            let index_at = |exchanged: &BTreeMap<usize, usize>, at| *exchanged.get(&at).unwrap_or(&at);
+            let index_at =
+                |exchanged: &BTreeMap<usize, usize>, at| *exchanged.get(&at).unwrap_or(&at);
             return Ok((0..count)
                 .map(|at| {
                     let other = at + draws.below((len - at) as u32) as usize;

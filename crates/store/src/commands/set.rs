@@ -156,7 +156,11 @@ pub enum SetOperation {
 }
 
 /// Applies a set operation to the sets stored at `keys`.
-fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: SetOperation) -> Result<Set, CommandError> {
+fn combine(
+    db: &mut Db<'_>,
+    keys: &[Vec<u8>],
+    operation: SetOperation,
+) -> Result<Set, CommandError> {
     let mut result: Option<BTreeSet<Vec<u8>>> = None;
     for key in keys {
         let set = read(db, key.into())?;

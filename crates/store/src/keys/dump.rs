@@ -105,7 +105,8 @@ impl Dump {
             if block.bytes >= BLOCK_BYTES {
                 break;
             }
-            block = DumpOffset { bytes: block.bytes + entry_bytes(key, entry), keys: block.keys + 1 };
+            block =
+                DumpOffset { bytes: block.bytes + entry_bytes(key, entry), keys: block.keys + 1 };
         }
         block
     }

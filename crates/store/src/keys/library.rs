@@ -32,7 +32,10 @@ impl Libraries {
     /// Finds a function and its library by name, ignoring case.
     #[must_use]
     pub fn find(&self, name: &str) -> Option<(&Library, &LibraryFunction)> {
-        let all = self.0.values().flat_map(|library| library.functions.iter().map(move |function| (library, function)));
+        let all = self
+            .0
+            .values()
+            .flat_map(|library| library.functions.iter().map(move |function| (library, function)));
         all.into_iter().find(|(_, function)| function.name.eq_ignore_ascii_case(name))
     }
 

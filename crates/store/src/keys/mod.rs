@@ -3,6 +3,7 @@
 //! This module covers values, expiry and serialised sizes. It has no dependency on clients or other
 //! nodes.
 
+pub mod chunked_vec;
 pub mod digest;
 pub mod dump;
 pub mod footprint;
@@ -13,7 +14,6 @@ pub mod library;
 pub mod list;
 pub mod position;
 pub mod rdb;
-pub mod chunked_vec;
 pub mod sorted_set;
 pub mod stream;
 pub mod stream_group;

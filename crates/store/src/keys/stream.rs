@@ -199,7 +199,12 @@ impl Stream {
     }
 
     /// Appends a node loaded from an RDB payload. Returns false if its IDs are out of order.
-    pub(crate) fn push_node(&mut self, items: Vec<StreamEntry>, added: usize, bytes: usize) -> bool {
+    pub(crate) fn push_node(
+        &mut self,
+        items: Vec<StreamEntry>,
+        added: usize,
+        bytes: usize,
+    ) -> bool {
         let Some(master) = items.first().cloned() else { return true };
         let follows = self.items.back().is_none_or(|last| last.id < master.id);
         let is_sorted = items.is_sorted_by(|one, next| one.id < next.id);
@@ -261,7 +266,11 @@ impl Stream {
     }
 
     /// Iterates over the entries in `from..=to`.
-    pub fn range(&self, from: StreamId, to: StreamId) -> impl DoubleEndedIterator<Item = &StreamEntry> {
+    pub fn range(
+        &self,
+        from: StreamId,
+        to: StreamId,
+    ) -> impl DoubleEndedIterator<Item = &StreamEntry> {
         let start = self.lower_bound(from);
         let end = self.items.partition_point(|item| item.id <= to);
         self.items.range(start..end.max(start))

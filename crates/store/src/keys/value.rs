@@ -60,10 +60,7 @@ pub struct Hash {
     pub table: bool,
     /// The expiry times of fields, or `None` if no field ever had a TTL. Boxed because few hashes
     /// use it.
-    #[expect(
-        clippy::box_collection,
-        reason = "boxing keeps hashes without field TTLs small"
-    )]
+    #[expect(clippy::box_collection, reason = "boxing keeps hashes without field TTLs small")]
     deadlines: Option<Box<BTreeMap<Vec<u8>, Millis>>>,
 }
 

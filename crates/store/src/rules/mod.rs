@@ -6,11 +6,11 @@
 //! checks can detect it.
 
 pub mod defects;
+mod log_wording;
 mod resolve;
 pub mod since;
 pub mod timing;
 pub mod version;
-mod log_wording;
 
 pub use crate::rules::defects::{Defect, Defects};
 pub use crate::rules::resolve::{ResolvedVersion, UnknownVersion};

@@ -7,7 +7,7 @@ use mlua::{Function, Lua, MultiValue, Result, Scope, Table, Value};
 
 use super::budget::{CALL_COST, COMMAND_COST};
 use super::error::ScriptError;
-use super::{Release, ScriptRun, ScriptMode, server};
+use super::{Release, ScriptMode, ScriptRun, server};
 use crate::keys::library::{FLAGS, LibraryFunction};
 use crate::rules::{ByRelease, Since};
 

@@ -5,7 +5,7 @@ use mlua::{Lua, MultiValue, Result, Scope, Table, Value};
 use super::budget::{self, COMMAND_COST, COPIED_BYTES, VALUE_COST};
 use super::error::ScriptError;
 use super::numbers::general;
-use super::{Release, STRUCTURED_ERRORS, ScriptRun, ScriptMode, values};
+use super::{Release, STRUCTURED_ERRORS, ScriptMode, ScriptRun, values};
 use crate::keys::footprint::Footprint;
 use crate::resp::Args;
 use crate::resp3::Reply;

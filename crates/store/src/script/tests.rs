@@ -43,7 +43,8 @@ const WORK: u64 = 5_000_000;
 
 fn execute(text: &str, release: Release, work: u64, heap: u64) -> (Reply, ScriptEnding) {
     let (goal, text) = (ScriptMode::Script, text.as_bytes());
-    let call = ScriptCall { mode: goal, text, digest: "", keys: &[], arguments: &[], release, work };
+    let call =
+        ScriptCall { mode: goal, text, digest: "", keys: &[], arguments: &[], release, work };
     run(call, &mut Echo { heap_allowance: heap }, &Cell::new(ScriptRandom::seeded(0)))
 }
 
@@ -180,7 +181,8 @@ fn a_single_expensive_operation_is_endless() {
 fn a_library_body_has_the_same_budget() {
     let text = b"local s = 'a' s = s:rep(60) s:find(('a*'):rep(30) .. 'b')";
     let (goal, release, work) = (ScriptMode::Library, REDIS_7, WORK);
-    let call = ScriptCall { mode: goal, text, digest: "", keys: &[], arguments: &[], release, work };
+    let call =
+        ScriptCall { mode: goal, text, digest: "", keys: &[], arguments: &[], release, work };
     let random = Cell::new(ScriptRandom::seeded(0));
     let (functions, ending) = functions_of(call, &mut Echo { heap_allowance: u64::MAX }, &random);
     assert_eq!((functions.is_err(), ending), (true, ScriptEnding::Endless));

@@ -6,13 +6,13 @@
 //!
 //! The addresses in a listing are never contacted.
 
-mod views;
 mod layout;
 mod owners;
 mod remedies;
 mod service;
 mod spread;
 mod trial;
+mod views;
 
 pub use trial::RemedyError;
 

@@ -42,21 +42,25 @@ impl Diagnosis {
         };
         let stale_node = others().find(|node| node.id != wrong_owner.id)?;
         let bump = |node: &ListedNode| RedisCli::to(node.address, argv!["cluster", "bumpepoch"]);
-        self.test(if is_greater { RemedyKind::Claim } else { RemedyKind::Wait }, &self.healthy(), &|trial| {
-            if is_greater {
-                trial.script.push(bump(wrong_owner));
-                trial.wait(5);
-            }
-            let assign = argv!["cluster", "setslot", slot, "node", wrong_owner.id];
-            trial.script.push(RedisCli::to(stale_node.address, assign));
-            trial.wait(20);
-            if is_greater {
-                trial.fix(bump(owner));
-            }
-            trial.wait_until(Condition::NodesAgree, MINUTE);
-            let owner = trial.node(owner.address);
-            trial.script.push(Step::Expect(Condition::SlotOwner(slot, Some(owner))));
-        })
+        self.test(
+            if is_greater { RemedyKind::Claim } else { RemedyKind::Wait },
+            &self.healthy(),
+            &|trial| {
+                if is_greater {
+                    trial.script.push(bump(wrong_owner));
+                    trial.wait(5);
+                }
+                let assign = argv!["cluster", "setslot", slot, "node", wrong_owner.id];
+                trial.script.push(RedisCli::to(stale_node.address, assign));
+                trial.wait(20);
+                if is_greater {
+                    trial.fix(bump(owner));
+                }
+                trial.wait_until(Condition::NodesAgree, MINUTE);
+                let owner = trial.node(owner.address);
+                trial.script.push(Step::Expect(Condition::SlotOwner(slot, Some(owner))));
+            },
+        )
     }
 
     pub(super) fn add_slots(&self, slots: &SlotSet) -> Tested {

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use crate::diagnosis::layout::MIN_MASTERS;
 use crate::diagnosis::spread;
 use crate::diagnosis::trial::{MINUTE, RemedyTrial, Tested, either, wait_or};
-use crate::diagnosis::{Diagnosis, OpenSlotMove, Remedy, Problem, RemedyKind};
+use crate::diagnosis::{Diagnosis, OpenSlotMove, Problem, Remedy, RemedyKind};
 use sim_scenario::argv;
 use sim_scenario::condition::{Comparison, Condition, Field, Operand, PeerStatus};
 use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole};
@@ -121,7 +121,9 @@ impl Diagnosis {
     /// Builds `CLUSTER FAILOVER OPTION` for one live replica of each master.
     fn failovers(&self, masters: &[NodeId], option: &str) -> Vec<RedisCli> {
         let replicas = masters.iter().filter_map(|master| self.replica_to_promote(*master));
-        replicas.map(|replica| RedisCli::to(replica.address, argv!["cluster", "failover", option])).collect()
+        replicas
+            .map(|replica| RedisCli::to(replica.address, argv!["cluster", "failover", option]))
+            .collect()
     }
 
     /// Enables automatic failover. If a quorum would remain, the test also kills one master to
@@ -132,8 +134,7 @@ impl Diagnosis {
                 let allow = argv!["config", "set", "cluster-replica-no-failover", "no"];
                 trial.fix(RedisCli::to(replica, allow));
             }
-            if let Some(first) = masters.first().filter(|_| self.shards().count() >= MIN_MASTERS)
-            {
+            if let Some(first) = masters.first().filter(|_| self.shards().count() >= MIN_MASTERS) {
                 trial.kill(&self.addresses(&[*first]));
             }
             trial.wait_until_served();
@@ -142,7 +143,11 @@ impl Diagnosis {
 
     /// Promotes enough replicas with TAKEOVER to restore a quorum of masters.
     fn take_over(&self, down: &[NodeId], missing: usize) -> Tested {
-        self.after_loss_of(down, RemedyKind::TakeOver, self.failovers(down, "takeover").get(..missing)?)
+        self.after_loss_of(
+            down,
+            RemedyKind::TakeOver,
+            self.failovers(down, "takeover").get(..missing)?,
+        )
     }
 
     fn start(&self, down: &[NodeId]) -> Tested {
@@ -301,7 +306,9 @@ impl Diagnosis {
             pairs.push((replica, master));
         }
         if pairs.is_empty() {
-            return either(self.restart_old_masters(bare), || self.add_node(self.node(*bare.first()?)?));
+            return either(self.restart_old_masters(bare), || {
+                self.add_node(self.node(*bare.first()?)?)
+            });
         }
         self.replicate(&pairs)
     }

@@ -61,7 +61,8 @@ impl MasterPlacement<'_> {
     fn place(&mut self, shard: usize, tried: &mut BTreeSet<IpAddr>) -> bool {
         let candidates = 0..self.candidates[shard].len();
         // Prefer a host with spare capacity, so that no other master has to move.
-        let has_room = |candidate: &usize| self.on(self.host(shard, *candidate)).len() < self.max_per_host;
+        let has_room =
+            |candidate: &usize| self.on(self.host(shard, *candidate)).len() < self.max_per_host;
         if let Some(candidate) = candidates.clone().find(has_room) {
             self.chosen[shard] = Some(candidate);
             return true;

@@ -80,7 +80,12 @@ impl RemedyTrial {
         self.wait_until(Condition::Cluster(State::Ok), MINUTE.times(3));
     }
 
-    pub(super) fn wait_until_all_see(&mut self, address: SocketAddr, status: PeerStatus, within: Span) {
+    pub(super) fn wait_until_all_see(
+        &mut self,
+        address: SocketAddr,
+        status: PeerStatus,
+        within: Span,
+    ) {
         let seen = self.node(address);
         let view = |node| (node, Condition::Sees(node, seen, status));
         let views = self.script.plan.roster.members().map(view).collect();

@@ -43,10 +43,12 @@ impl Diagnosis {
             let (reached, unsure): (Vec<NodeId>, Vec<NodeId>) =
                 suspects.partition(|id| self.is_reached(*id));
             troubles.extend(
-                (!unsure.is_empty()).then_some(Problem::Suspected { asked: myself, suspects: unsure }),
+                (!unsure.is_empty())
+                    .then_some(Problem::Suspected { asked: myself, suspects: unsure }),
             );
             troubles.extend(
-                (!reached.is_empty()).then_some(Problem::CutLink { asked: myself, others: reached }),
+                (!reached.is_empty())
+                    .then_some(Problem::CutLink { asked: myself, others: reached }),
             );
         }
         troubles

@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 
 use rayon::prelude::*;
 
-use crate::fuzz::cause::{ViolationCause, RuleChange};
+use crate::fuzz::cause::{RuleChange, ViolationCause};
 use crate::fuzz::change::custom_override_reverts;
-use crate::fuzz::triage::{self, TriageRuns};
 use crate::fuzz::generate::{self, BaseScenario, TestCase};
 use crate::fuzz::kind::{FaultKind, Kinds};
 use crate::fuzz::known::Weakness;
@@ -17,6 +16,7 @@ use crate::fuzz::profile::Profile;
 use crate::fuzz::shrink::{self, Shrunk};
 use crate::fuzz::signature::Signature;
 use crate::fuzz::tally::{Hits, Tally};
+use crate::fuzz::triage::{self, TriageRuns};
 use crate::fuzz::trial;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
@@ -172,7 +172,12 @@ impl Campaign {
     ///
     /// `should_continue` is called before each expensive step. If it returns false, the findings so far are
     /// returned and a later call can resume.
-    pub fn findings(&self, tally: &Tally, cache: &mut ShrinkCache, should_continue: impl Fn() -> bool) -> Vec<Finding> {
+    pub fn findings(
+        &self,
+        tally: &Tally,
+        cache: &mut ShrinkCache,
+        should_continue: impl Fn() -> bool,
+    ) -> Vec<Finding> {
         self.findings_with_progress(tally, cache, |_| should_continue())
     }
 
@@ -194,7 +199,8 @@ impl Campaign {
                 continue;
             }
             let hit = violation.hit();
-            let may_continue = || should_continue(ShrinkProgress { number: done + 1, of: all.len() });
+            let may_continue =
+                || should_continue(ShrinkProgress { number: done + 1, of: all.len() });
             if !cache.explained.contains_key(&hit) {
                 if !may_continue() {
                     break;
@@ -237,9 +243,8 @@ impl Campaign {
         let plan = violations.first().and_then(|first| self.case(first.seed).plan().ok());
         let changes = plan.as_ref().map(custom_override_reverts).unwrap_or_default();
         // Start with the violations that the overridden rules were designed to prevent.
-        violations.sort_by_key(|it| {
-            !Weakness::fixes_for(it.signature).any(|it| changes.contains(&it))
-        });
+        violations
+            .sort_by_key(|it| !Weakness::fixes_for(it.signature).any(|it| changes.contains(&it)));
         for violation in violations {
             if changes.iter().all(|&change| found.has_cause(&ViolationCause::Altered(change))) {
                 return;
@@ -261,7 +266,12 @@ impl Campaign {
     }
 
     /// Triages the first of `violations`, along with a batch of later ones in parallel.
-    fn triage_batch(&self, violations: &[CaseViolation<'_>], found: &FindingSet<'_>, cache: &mut ShrinkCache) {
+    fn triage_batch(
+        &self,
+        violations: &[CaseViolation<'_>],
+        found: &FindingSet<'_>,
+        cache: &mut ShrinkCache,
+    ) {
         /// The batch size. It must not depend on the thread count, because the results are stored.
         const BATCH_SIZE: usize = 16;
         let mut plans: BTreeMap<u64, Vec<&Signature>> = BTreeMap::new();

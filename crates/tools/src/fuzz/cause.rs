@@ -8,14 +8,15 @@ use std::fmt;
 
 pub use crate::fuzz::change::RuleChange;
 use crate::fuzz::change::{
-    custom_override_reverts, override_reverts, with_change, with_changes, without_defect, known_fix_reverts,
+    custom_override_reverts, known_fix_reverts, override_reverts, with_change, with_changes,
+    without_defect,
 };
-use crate::fuzz::triage::bisect_fixes;
-use crate::fuzz::evidence::{SAMPLE_SIZE, SeedSample, Reseed};
-use crate::fuzz::find_first::find_first;
 use crate::fuzz::divergence::last_that_prevents;
+use crate::fuzz::evidence::{Reseed, SAMPLE_SIZE, SeedSample};
+use crate::fuzz::find_first::find_first;
 use crate::fuzz::known::Weakness;
 use crate::fuzz::signature::Signature;
+use crate::fuzz::triage::bisect_fixes;
 use crate::fuzz::trial;
 use rayon::prelude::*;
 use sim_scenario::file::ScenarioFile;
@@ -151,7 +152,9 @@ impl ViolationCause {
             ViolationCause::Altered(change) | ViolationCause::Rule(change) => Some(*change),
             ViolationCause::SideEffect(change) => *change,
             ViolationCause::Known(weakness) => weakness.ends,
-            ViolationCause::Several(_) | ViolationCause::Defect(_) | ViolationCause::Unknown => None,
+            ViolationCause::Several(_) | ViolationCause::Defect(_) | ViolationCause::Unknown => {
+                None
+            }
         }
     }
 }
@@ -203,7 +206,9 @@ impl SeedSample<'_> {
     fn cause(&self, plan: &Plan, versions: &[&str]) -> ViolationCause {
         self.defect(plan)
             .map(ViolationCause::Defect)
-            .or_else(|| self.first(plan, &custom_override_reverts(plan)).map(ViolationCause::Altered))
+            .or_else(|| {
+                self.first(plan, &custom_override_reverts(plan)).map(ViolationCause::Altered)
+            })
             .or_else(|| self.side_effect(plan))
             .or_else(|| self.special(plan).map(ViolationCause::Known))
             .or_else(|| {
@@ -213,10 +218,16 @@ impl SeedSample<'_> {
             })
             .or_else(|| self.mostly_known(plan).map(ViolationCause::Known))
             .or_else(|| self.several_known(plan).map(ViolationCause::Several))
-            .or_else(|| ViolationCause::limitation(plan, self.target, Weakness::certain_limitation_for))
-            .or_else(|| self.other(plan, EvidenceStrength::Strong, versions).map(ViolationCause::Rule))
+            .or_else(|| {
+                ViolationCause::limitation(plan, self.target, Weakness::certain_limitation_for)
+            })
+            .or_else(|| {
+                self.other(plan, EvidenceStrength::Strong, versions).map(ViolationCause::Rule)
+            })
             .or_else(|| ViolationCause::limitation(plan, self.target, Weakness::limitation_for))
-            .or_else(|| self.other(plan, EvidenceStrength::Weak, versions).map(ViolationCause::Rule))
+            .or_else(|| {
+                self.other(plan, EvidenceStrength::Weak, versions).map(ViolationCause::Rule)
+            })
             .unwrap_or(ViolationCause::Unknown)
     }
 
@@ -232,7 +243,9 @@ impl SeedSample<'_> {
         let followed: Vec<Defect> = Defect::ALL.iter().copied().filter(is_followed).collect();
         match followed[..] {
             [only] => Some(only),
-            _ => followed.into_iter().find(|defect| self.is_fixed_in(&without_defect(plan, *defect))),
+            _ => {
+                followed.into_iter().find(|defect| self.is_fixed_in(&without_defect(plan, *defect)))
+            }
         }
     }
 
@@ -244,7 +257,8 @@ impl SeedSample<'_> {
             return Some(ViolationCause::SideEffect(Some(change)));
         }
         let baseline = with_changes(plan, reverts.into_iter());
-        let runs = SeedSample::gather(&baseline, self.target, Reseed::Throughout, SEEDS, SAMPLE_SIZE);
+        let runs =
+            SeedSample::gather(&baseline, self.target, Reseed::Throughout, SEEDS, SAMPLE_SIZE);
         if !runs.is_sufficient() {
             return Some(ViolationCause::SideEffect(None));
         }
@@ -273,7 +287,8 @@ impl SeedSample<'_> {
         changes.sort_by_key(|change| change.versions().iter().any(|it| versions.contains(it)));
         let with = |count: usize| with_changes(plan, changes[..count].iter().copied());
         // Bisect with a single failing seed to find the most likely fix, and try that fix first.
-        let likely = bisect_fixes(changes.len(), |count| !self.violates(&with(count), self.failing[0]));
+        let likely =
+            bisect_fixes(changes.len(), |count| !self.violates(&with(count), self.failing[0]));
         likely
             .and_then(|at| self.first(plan, &changes[at..=at]))
             .or_else(|| self.first(plan, &changes))
@@ -294,13 +309,8 @@ impl SeedSample<'_> {
     /// Looks for a known weakness that explains most failing seeds. A few seeds may trigger the
     /// same violation for a different reason.
     fn mostly_known(&self, plan: &Plan) -> Option<&'static Weakness> {
-        let more = SeedSample::gather(
-            plan,
-            self.target,
-            Reseed::Throughout,
-            MANY_SEEDS,
-            MANY_VIOLATIONS,
-        );
+        let more =
+            SeedSample::gather(plan, self.target, Reseed::Throughout, MANY_SEEDS, MANY_VIOLATIONS);
         if more.failing.len() < MANY_VIOLATIONS {
             return None;
         }
@@ -345,7 +355,12 @@ impl SeedSample<'_> {
 
     /// Looks for any other rule change that removes the violation, skipping changes that one of the
     /// affected `versions` already has.
-    fn other(&self, plan: &Plan, strength: EvidenceStrength, versions: &[&str]) -> Option<RuleChange> {
+    fn other(
+        &self,
+        plan: &Plan,
+        strength: EvidenceStrength,
+        versions: &[&str],
+    ) -> Option<RuleChange> {
         let has = |rule: Rule| plan.nodes.iter().any(|node| node.config.version.has(rule));
         let all = Rule::ALL.iter().map(|&rule| RuleChange { rule, has: !has(rule) });
         let others = all.filter(|change| {
@@ -369,7 +384,9 @@ impl SeedSample<'_> {
     /// Returns the first of `changes` that removes the violation.
     fn first(&self, plan: &Plan, changes: &[RuleChange]) -> Option<RuleChange> {
         find_first(changes, |&change| {
-            with_change(plan, change).is_some_and(|changed| self.is_fixed_in(&changed)).then_some(change)
+            with_change(plan, change)
+                .is_some_and(|changed| self.is_fixed_in(&changed))
+                .then_some(change)
         })
     }
 }

@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use sim_engine::world::observe::{Observer, Record, Wants, RecordPayload};
+use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, Denial, FailEvidence, PromotionBasis, Suspicion};
 use sim_store::id::Ids;

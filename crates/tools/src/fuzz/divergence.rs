@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rayon::prelude::*;
 
 use crate::fuzz::change::{RuleChange, with_change};
-use crate::fuzz::evidence::{SAMPLE_SIZE, SeedSample, Reseed};
+use crate::fuzz::evidence::{Reseed, SAMPLE_SIZE, SeedSample};
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial;
 use sim_engine::world::observe::{Observer, Record, Wants};
@@ -33,8 +33,7 @@ pub(super) fn last_that_prevents(
 ) -> Option<RuleChange> {
     let original = Arc::new(run_traced(plan, target, TimedEvents::default()).0.events);
     let divergence = |&change: &RuleChange| {
-        let trace =
-            TimedEvents { original: Some(Arc::clone(&original)), ..TimedEvents::default() };
+        let trace = TimedEvents { original: Some(Arc::clone(&original)), ..TimedEvents::default() };
         let changed = with_change(plan, change)?;
         let (trace, is_broken) = run_traced(&changed, target, trace);
         Some((trace.differs_from.filter(|_| !is_broken)?, change, changed))

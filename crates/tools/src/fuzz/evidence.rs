@@ -58,7 +58,8 @@ impl SeedSample<'_> {
                 batch.par_iter().map(|&seed| evidence.violates(plan, seed)).collect();
             for (&seed, is_broken) in batch.iter().zip(broken) {
                 if evidence.failing.len() < enough {
-                    if is_broken { &mut evidence.failing } else { &mut evidence.passing }.push(seed);
+                    if is_broken { &mut evidence.failing } else { &mut evidence.passing }
+                        .push(seed);
                 }
             }
         }

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use serde::Deserialize;
 
 use crate::fuzz::campaign::Finding;
-use crate::fuzz::cause::{ViolationCause, RuleChange};
+use crate::fuzz::cause::{RuleChange, ViolationCause};
 use crate::fuzz::signature::Signature;
 use sim_engine::invariants::Invariant;
 

@@ -3,7 +3,7 @@
 //! A test case is an ordinary [scenario file](sim_scenario::file::ScenarioFile), so it can be
 //! printed, edited and replayed with `sim run`. A [`campaign`] has five stages:
 //!
-//! 1. `draw` generates a test case from a seed and a [`profile`].
+//! 1. `generate` generates a test case from a seed and a [`profile`].
 //! 2. [`trial`] runs it under the invariant checker. Each violation is reduced to a [`Signature`],
 //!    which omits times and nodes so that it can be compared across runs.
 //! 3. [`tally`] groups the failing seeds by signature and keeps those with the fewest fault kinds.
@@ -18,21 +18,21 @@
 pub mod campaign;
 pub mod cause;
 mod change;
-mod triage;
-mod generate;
+pub mod coverage;
+mod divergence;
 pub mod effects;
 mod evidence;
 mod find_first;
-mod divergence;
+mod generate;
 pub mod kind;
 pub mod known;
 pub(crate) mod legacy;
 mod names;
 pub mod profile;
-pub mod coverage;
 pub mod shrink;
 mod signature;
 pub mod tally;
+mod triage;
 pub mod trial;
 
 pub use generate::{BaseScenario, InvalidBaseScenario};

@@ -3,7 +3,7 @@
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::fuzz::cause::{ViolationCause, RuleChange};
+use crate::fuzz::cause::{RuleChange, ViolationCause};
 use crate::fuzz::kind::{FaultKind, Kinds};
 
 macro_rules! serde_by_name {

@@ -8,7 +8,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::fuzz::legacy;
-use sim_engine::invariants::{Violation, Invariant, violation_id, violation_message};
+use sim_engine::invariants::{Invariant, Violation, violation_id, violation_message};
 
 /// An invariant and the kind of violation, without times or nodes.
 ///

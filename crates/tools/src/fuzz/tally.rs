@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::fuzz::kind::{FaultKind, Kinds};
 use crate::fuzz::coverage::RuleHit;
+use crate::fuzz::kind::{FaultKind, Kinds};
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial::TrialResult;
 use sim_engine::invariants::{Invariant, WritesDone};

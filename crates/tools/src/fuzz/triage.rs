@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::fuzz::change::{RuleChange, custom_override_reverts, with_change, with_changes, with_seed};
+use crate::fuzz::change::{
+    RuleChange, custom_override_reverts, with_change, with_changes, with_seed,
+};
 use crate::fuzz::evidence::own_seed_and_others;
 use crate::fuzz::known::Weakness;
 use crate::fuzz::signature::Signature;

@@ -28,10 +28,7 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub enum RealError {
     /// The program could not be executed.
     #[error("cannot run {}: {cause}", program.display())]
-    CannotRun {
-        program: PathBuf,
-        cause: io::Error,
-    },
+    CannotRun { program: PathBuf, cause: io::Error },
     /// The program is not a Redis or Valkey server.
     #[error("{} is not a Redis or Valkey server{}", program.display(), quoted(says))]
     NoServer {
@@ -50,10 +47,7 @@ pub enum RealError {
     },
     /// A wait timed out.
     #[error("timed out after {} s waiting for {what}", waited.as_secs())]
-    InVain {
-        what: String,
-        waited: Duration,
-    },
+    InVain { what: String, waited: Duration },
     /// A system call failed.
     #[error("cannot {what}: {cause}")]
     Refused {

@@ -254,7 +254,8 @@ impl SharedPaths {
             }
             PortKind::Clients => {
                 let port = || std::str::from_utf8(argument_after(bytes, REPLICA_PORT_MARKER)?).ok();
-                let importer = || self.ids().get(argument_after(bytes, IMPORTER_ID_MARKER)?).copied();
+                let importer =
+                    || self.ids().get(argument_after(bytes, IMPORTER_ID_MARKER)?).copied();
                 port().and_then(|port| self.node_at(port.parse().ok()?)).or_else(importer)
             }
         }
@@ -300,7 +301,8 @@ fn bridge(
                 shared.wait_for_delivery(site(), node.into())
             })
         });
-        scope.spawn(|| pump(&outgoing, incoming, |_| shared.wait_for_delivery(node.into(), site())));
+        scope
+            .spawn(|| pump(&outgoing, incoming, |_| shared.wait_for_delivery(node.into(), site())));
     });
 }
 

@@ -43,11 +43,9 @@ impl Display for VerifyReport<'_> {
         )?;
         let mut rows =
             vec![[String::new(), "real".to_owned(), "simulated".to_owned(), String::new()]];
-        rows.extend(
-            times.iter().map(|row| {
-                [row.name.clone(), format_times(&row.real), format_times(&row.simulated), verdict(row)]
-            }),
-        );
+        rows.extend(times.iter().map(|row| {
+            [row.name.clone(), format_times(&row.real), format_times(&row.simulated), verdict(row)]
+        }));
         let done = |done: usize, of: usize| format!("{done} of {of}");
         let (real, simulated) = (done(ended.real, *runs), done(ended.simulated, *seeds));
         rows.push(["completed".to_owned(), real, simulated, word(ended.likeness).to_owned()]);

@@ -104,7 +104,10 @@ impl AddressBook {
         for node in self.scenario.all() {
             let (original, real) = (self.scenario.address(node), self.real.address(node));
             let bus = |address: SocketAddr| address.port().saturating_add(BUS_OFFSET);
-            translated = translated.replace(&format!(" {original}@{}", bus(original)), &format!(" {real}@{}", bus(real)));
+            translated = translated.replace(
+                &format!(" {original}@{}", bus(original)),
+                &format!(" {real}@{}", bus(real)),
+            );
         }
         translated
     }

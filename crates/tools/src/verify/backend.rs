@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use crate::real::RealError;
 use crate::verify::cluster::{RealCluster, wall};
-use crate::verify::poller::{RecordedEvent, NodePoller};
+use crate::verify::poller::{NodePoller, RecordedEvent};
 use crate::verify::sockets::Sockets;
 use crate::verify::terminal::RealTerminal;
 use crate::verify::view::RealView;
@@ -17,7 +17,7 @@ use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_runner::runner::interpreter::{
     Backend, ClusterView, InquiryResult, ScriptEvent, ScriptState, WaitGoal,
 };
-use sim_runner::runner::record::{Channel, Ending, Job, Record, Sink, RecordEvent};
+use sim_runner::runner::record::{Channel, Ending, Job, Record, RecordEvent, Sink};
 use sim_runner::runner::{Halt, RunResult};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::files::NodeFile;
@@ -57,7 +57,10 @@ impl<'a, 's> RealRun<'a, 's> {
         let (plan, begun) = (cluster.plan, Instant::now());
         RealRun {
             plan,
-            watch: NodePoller::start(begun, plan.roster.all().map(|node| cluster.direct_port(node))),
+            watch: NodePoller::start(
+                begun,
+                plan.roster.all().map(|node| cluster.direct_port(node)),
+            ),
             started: begun,
             sink,
             script: ScriptState::new(plan, seed, None),
@@ -126,8 +129,12 @@ impl<'a, 's> RealRun<'a, 's> {
         }
         let now = self.now();
         let is_due = |turns: &&mut FaultPattern| turns.due().is_some_and(|due| due <= now);
-        while let Some((_, fault)) =
-            self.patterns.iter_mut().filter(is_due).min_by_key(|it| it.due()).and_then(FaultPattern::next)
+        while let Some((_, fault)) = self
+            .patterns
+            .iter_mut()
+            .filter(is_due)
+            .min_by_key(|it| it.due())
+            .and_then(FaultPattern::next)
         {
             // Network faults cannot fail.
             let _ = self.apply(&fault);
@@ -302,7 +309,8 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
 
     fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
         self.start_terminal(Job::Foreground, cli, self.plan.header.typing)?;
-        let can_leave = |it: &RealTerminal| cli.manner == CliRunMode::Background && it.has_all_input();
+        let can_leave =
+            |it: &RealTerminal| cli.manner == CliRunMode::Background && it.has_all_input();
         let is_over = |it: &RealTerminal| !it.is_running || can_leave(it);
         self.run_until(|run| run.terminal(Job::Foreground, is_over).is_some())?;
         if let Some(index) = self.terminal(Job::Foreground, can_leave) {

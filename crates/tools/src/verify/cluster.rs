@@ -241,9 +241,7 @@ impl<'a> RealCluster<'a> {
             // Show the scenario's version of the file unless CONFIG REWRITE has changed it.
             NodeFile::Config if text == *written => Some(shown.clone()),
             // Hide the stub nodes.conf that only exists to set the node's ID.
-            NodeFile::Nodes
-                if *has_id_only && self.servers[node.index()].was_never_started() =>
-            {
+            NodeFile::Nodes if *has_id_only && self.servers[node.index()].was_never_started() => {
                 None
             }
             _ => Some(self.addresses.text(&text)),

@@ -144,8 +144,10 @@ fn differences(topic: &Topic, real: &[&Evidence], simulated: &[&Evidence]) -> Ve
     };
     let compare = |line: &String| {
         let (real_count, simulated_count) = (count(real, line), count(simulated, line));
-        let likeness = significance::share(real_count, real.len(), simulated_count, simulated.len());
-        let difference = LineDifference { line: line.clone(), real: real_count, simulated: simulated_count };
+        let likeness =
+            significance::share(real_count, real.len(), simulated_count, simulated.len());
+        let difference =
+            LineDifference { line: line.clone(), real: real_count, simulated: simulated_count };
         (likeness == Significance::Differs).then_some(difference)
     };
     lines.into_iter().filter_map(compare).collect()

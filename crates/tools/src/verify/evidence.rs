@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use sim_engine::workload::Summary;
 use sim_node::wire::flags::Flags;
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
-use sim_runner::runner::record::{Ending, Job, Record, Sink, RecordEvent};
+use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Sink};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_store::id::NodeId;
@@ -89,7 +89,9 @@ impl Sink for Collector {
             RecordEvent::Command(line) => self.outputs.push((line.clone(), String::new())),
             RecordEvent::Output(Job::Foreground, _, text) => self.add(text),
             RecordEvent::Typed(text) => self.add(&format!("{text}\n")),
-            RecordEvent::Exited(Job::Foreground, code @ 1..) => self.add(&format!("\n[exit {code}]\n")),
+            RecordEvent::Exited(Job::Foreground, code @ 1..) => {
+                self.add(&format!("\n[exit {code}]\n"))
+            }
             // Skip raw lines, such as crash reports, which have no timestamp.
             RecordEvent::Log { line, .. } if line.role != Role::Nobody => {
                 let logged = (line.wall, line.text.clone());
@@ -135,7 +137,8 @@ impl Collector {
         });
         let mut topics: BTreeMap<Topic, BTreeSet<String>> = outputs.collect();
         for (name, lines) in tables {
-            topics.insert(Topic::Nodes(name.clone()), lines.iter().map(|it| mask.node(it)).collect());
+            topics
+                .insert(Topic::Nodes(name.clone()), lines.iter().map(|it| mask.node(it)).collect());
         }
         for (node, lines) in self.logs {
             let lines = lines.into_iter().map(|(_, line)| line);
@@ -240,7 +243,8 @@ impl Mask<'_> {
             summary += " disconnected";
         }
         for (first, last) in line.slots.runs() {
-            summary += &if first == last { format!(" {first}") } else { format!(" {first}-{last}") };
+            summary +=
+                &if first == last { format!(" {first}") } else { format!(" {first}-{last}") };
         }
         summary
     }

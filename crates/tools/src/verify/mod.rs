@@ -10,13 +10,13 @@ mod backend;
 mod cluster;
 mod comparison;
 pub mod evidence;
-mod unsupported;
-mod preflight;
 mod poller;
+mod preflight;
 pub mod significance;
-mod symptoms;
 mod sockets;
+mod symptoms;
 mod terminal;
+mod unsupported;
 mod view;
 mod workload;
 
@@ -31,9 +31,9 @@ use rayon::iter::Either;
 use rayon::prelude::*;
 
 pub use crate::verify::comparison::{Comparison, CompletionRow, LineDifference, TextRow, TimeRow};
-pub use crate::verify::unsupported::impossible;
 pub use crate::verify::preflight::{foreign_addresses, refusal_at};
 pub use crate::verify::symptoms::RealReproduction;
+pub use crate::verify::unsupported::impossible;
 
 use crate::real::RealError;
 use crate::real::program::ServerProgram;
@@ -97,7 +97,9 @@ impl Verification<'_> {
     ) -> Result<Comparison, RealError> {
         // The time at which a real server processes CLUSTER MEET cannot be observed.
         let is_observable = |measure: &Measure| match measure.quantity {
-            Quantity::Time(course) => course.from != Event::Deed(sweep::event::MeasuredAction::Meet),
+            Quantity::Time(course) => {
+                course.from != Event::Deed(sweep::event::MeasuredAction::Meet)
+            }
             Quantity::Count(_) => false,
         };
         let measures: Vec<Measure> =
@@ -114,7 +116,9 @@ impl Verification<'_> {
         if violating.len() < SEEDS_MIN {
             return Ok(RealReproduction::TooRare(violating.len()));
         }
-        let Some(signs) = Symptoms::of(&violating, &passing) else { return Ok(RealReproduction::NoSign) };
+        let Some(signs) = Symptoms::of(&violating, &passing) else {
+            return Ok(RealReproduction::NoSign);
+        };
         let (real, _) = self.real_runs(&[], &|| ())?;
         let seen = real.iter().filter(|run| signs.matches(run)).count();
         Ok(match signs.are_distinctive {

@@ -15,7 +15,7 @@ use crate::verify::view::NodeSnapshot;
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::{Fault, Observer, Record, RecordPayload};
 use sim_node::config::Mode;
-use sim_node::effect::notice::{Coverage, FailEvidence, PromotionBasis, Notice, Suspicion};
+use sim_node::effect::notice::{Coverage, FailEvidence, Notice, PromotionBasis, Suspicion};
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::Epoch;
 use sim_scenario::listing::NodeLine;
@@ -175,10 +175,13 @@ impl RecordEmitter<'_> {
 
     fn emit_event(&mut self, at: Time, event: RecordedEvent) {
         match event {
-            RecordedEvent::Fault(Fault::Crash(node)) => self.record(at, RecordPayload::Crashed { node }),
+            RecordedEvent::Fault(Fault::Crash(node)) => {
+                self.record(at, RecordPayload::Crashed { node })
+            }
             RecordedEvent::Fault(Fault::Start(node)) => {
                 self.before.remove(&node);
-                let what = RecordPayload::Started { node, mode: Mode::Cluster, pid: 0, incarnation: 0 };
+                let what =
+                    RecordPayload::Started { node, mode: Mode::Cluster, pid: 0, incarnation: 0 };
                 self.record(at, what);
             }
             RecordedEvent::Fault(ref fault) => self.record(at, RecordPayload::Fault(fault)),

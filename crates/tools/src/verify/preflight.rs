@@ -14,7 +14,7 @@ use sim_scenario::file::Directive;
 use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::{Plan, PlannedStep, defined_name};
 use sim_scenario::source::ByteSpan;
-use sim_scenario::step::{Command, CliRunMode, RedisCli, Step};
+use sim_scenario::step::{CliRunMode, Command, RedisCli, Step};
 use sim_scenario::template::BoundValue;
 use sim_store::id::Endpoint;
 

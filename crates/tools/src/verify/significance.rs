@@ -108,7 +108,10 @@ mod tests {
         };
         assert!(called(2_000, 4_000, Significance::Same) >= 98);
         assert!(called(3_200, 5_000, Significance::Differs) >= 98);
-        assert_eq!(times(&uniform_sample(3, 2, 2_000, 4_000), &simulated), Significance::TooFewRuns);
+        assert_eq!(
+            times(&uniform_sample(3, 2, 2_000, 4_000), &simulated),
+            Significance::TooFewRuns
+        );
         assert_eq!(times(&uniform_sample(3, 1, 9_000, 9_001), &simulated), Significance::Differs);
     }
 

@@ -73,7 +73,8 @@ impl Sockets {
         let mut all = Vec::new();
         for (&client, socket) in &mut self.sockets {
             let Some(owner) = socket.owner else { continue };
-            let news = |event| (owner, ClientNotification { client, event, during: EventId::OUTSIDE });
+            let news =
+                |event| (owner, ClientNotification { client, event, during: EventId::OUTSIDE });
             all.extend(socket.events.drain(..).map(news));
         }
         all

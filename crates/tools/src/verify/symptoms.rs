@@ -48,16 +48,23 @@ impl<'a> Symptoms<'a> {
         let lines: Vec<_> = if !are_distinctive {
             // Without a baseline, use only the final state. Logs contain too many irrelevant lines.
             let is_final_state = |topic: &Topic| matches!(topic, Topic::Nodes(_));
-            let always = in_violating
-                .iter()
-                .filter(|((topic, _), share)| is_final_state(topic) && **share >= MIN_FREQUENCY_GAP);
+            let always = in_violating.iter().filter(|((topic, _), share)| {
+                is_final_state(topic) && **share >= MIN_FREQUENCY_GAP
+            });
             always.map(|(&(topic, line), _)| (topic, line, true)).collect()
         } else {
-            let all = in_violating.keys().chain(in_passing.keys().filter(|line| !in_violating.contains_key(*line)));
+            let all = in_violating
+                .keys()
+                .chain(in_passing.keys().filter(|line| !in_violating.contains_key(*line)));
             let to_symptom = |line: &(&'a Topic, &'a str)| {
-                let [breaks, holds] = [&in_violating, &in_passing].map(|of| of.get(line).unwrap_or(&0.0));
+                let [breaks, holds] =
+                    [&in_violating, &in_passing].map(|of| of.get(line).unwrap_or(&0.0));
                 let difference = breaks - holds;
-                (difference.abs() >= MIN_FREQUENCY_GAP).then_some((line.0, line.1, difference > 0.0))
+                (difference.abs() >= MIN_FREQUENCY_GAP).then_some((
+                    line.0,
+                    line.1,
+                    difference > 0.0,
+                ))
             };
             all.filter_map(to_symptom).collect()
         };
@@ -67,8 +74,9 @@ impl<'a> Symptoms<'a> {
     /// Returns true if `run` matches a majority of the lines, or all of them if there was no
     /// baseline.
     pub(super) fn matches(&self, run: &Evidence) -> bool {
-        let has =
-            |topic: &Topic, line: &str| run.said.get(topic).is_some_and(|lines| lines.contains(line));
+        let has = |topic: &Topic, line: &str| {
+            run.said.get(topic).is_some_and(|lines| lines.contains(line))
+        };
         let fitting =
             self.lines.iter().filter(|(topic, line, is_present)| has(topic, line) == *is_present);
         match self.are_distinctive {
@@ -102,7 +110,8 @@ mod tests {
         Evidence {
             ending: Ending::Done,
             failure: None,
-            said: [(Topic::Nodes(name()), lines(state)), (Topic::Log(name()), lines(logged))].into(),
+            said: [(Topic::Nodes(name()), lines(state)), (Topic::Log(name()), lines(logged))]
+                .into(),
             times: Vec::new(),
             outages: Vec::new(),
         }

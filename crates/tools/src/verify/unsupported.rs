@@ -5,7 +5,7 @@ use crate::verify::preflight::not_allowed;
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{Command, CliRunMode, ProcessAction, Step};
+use sim_scenario::step::{CliRunMode, Command, ProcessAction, Step};
 use sim_store::rules::Defects;
 use sim_store::time::Span;
 
@@ -46,8 +46,12 @@ fn refused(what: &str, span: std::ops::Range<usize>, label: &str) -> Diagnostic 
 fn of_step(planned: &PlannedStep) -> Option<Diagnostic> {
     let label = match &planned.step {
         Step::Command(Command::RedisCli(cli)) => match cli.manner {
-            CliRunMode::Aborted(_) => "the real redis-cli cannot be interrupted after a given number of requests",
-            CliRunMode::Beside(_) => "the real redis-cli runs locally and cannot be placed behind a partition",
+            CliRunMode::Aborted(_) => {
+                "the real redis-cli cannot be interrupted after a given number of requests"
+            }
+            CliRunMode::Beside(_) => {
+                "the real redis-cli runs locally and cannot be placed behind a partition"
+            }
             CliRunMode::Whole | CliRunMode::Background | CliRunMode::Direct(_) => return None,
         },
         Step::Process(ProcessAction::PowerOff | ProcessAction::Reboot, _) => {
@@ -78,16 +82,12 @@ fn of_fault(fault: &Fault) -> Option<&'static str> {
         | Fault::LoseConfig(_)
         | Fault::LoseDisk(_) => return None,
         Fault::PowerOff(_) => "only the server process can be stopped, not its host",
-        Fault::Arm(..) | Fault::Disarm(_) => {
-            "crash points only exist in simulated nodes"
-        }
+        Fault::Arm(..) | Fault::Disarm(_) => "crash points only exist in simulated nodes",
         Fault::Clock(..) | Fault::ClockJump(..) | Fault::Drift(..) => {
             "all real servers share this machine's clock"
         }
         Fault::Loss(..) => "packet loss cannot be injected through a TCP proxy",
-        Fault::Trap(..) | Fault::Release(..) => {
-            "the proxies cannot delay or drop messages by type"
-        }
+        Fault::Trap(..) | Fault::Release(..) => "the proxies cannot delay or drop messages by type",
         Fault::SlowDisk(..) | Fault::TearConfig(_) | Fault::Snapshot(_) | Fault::Restore(_) => {
             "disk faults can only be injected into simulated nodes"
         }

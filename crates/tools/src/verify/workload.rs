@@ -39,7 +39,8 @@ impl RealWorkload {
         let addresses: Vec<SocketAddr> = cluster.addresses.real.addresses().collect();
         let members: Vec<NodeNo> = cluster.plan.roster.members().collect();
         let workloads = (0..).zip(&cluster.plan.workloads).map(|(number, planned)| {
-            let workload = Workload::new(seed, number, planned.settings.clone(), &addresses, &members);
+            let workload =
+                Workload::new(seed, number, planned.settings.clone(), &addresses, &members);
             RealWorkload {
                 name: planned.settings.name.clone(),
                 ports: members.iter().map(|&node| cluster.addresses.port(node)).collect(),
@@ -182,7 +183,8 @@ mod tests {
 
     #[test]
     fn audit_skips_a_node_without_slot_coverage() {
-        let ports = vec![mock_server("-CLUSTERDOWN Hash slot not served\r\n"), mock_server("$1\r\n3\r\n")];
+        let ports =
+            vec![mock_server("-CLUSTERDOWN Hash slot not served\r\n"), mock_server("$1\r\n3\r\n")];
         let mut reader = AuditReader { ports, connections: BTreeMap::new() };
         assert_eq!(reader.count("key", Write::Count), Some(3));
     }

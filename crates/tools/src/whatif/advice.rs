@@ -1,9 +1,9 @@
 //! Finds mitigations for a fault. A mitigation is only suggested if it succeeded in every simulated
 //! run.
 
-mod preventive;
-mod long_term;
 mod immediate;
+mod long_term;
+mod preventive;
 
 pub use crate::whatif::advice::long_term::rebalance;
 pub use crate::whatif::names::command_to;
@@ -12,7 +12,9 @@ use std::cell::RefCell;
 use std::net::IpAddr;
 
 use crate::whatif::question::Mitigation;
-use crate::whatif::{Answer, TrialRunner, FaultOutcome, Reason, SortedSample, Trial, WhatifQuestion};
+use crate::whatif::{
+    Answer, FaultOutcome, Reason, SortedSample, Trial, TrialRunner, WhatifQuestion,
+};
 use sim_engine::network::NodeNo;
 use sim_engine::world::FormedMaster;
 use sim_scenario::diagnostic::Rejected;

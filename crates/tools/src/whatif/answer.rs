@@ -2,7 +2,7 @@
 
 use crate::whatif::faults::{self, Extent};
 use crate::whatif::question::WaitTimes;
-use crate::whatif::{Advice, TrialRunner, FaultOutcome, Trial, WhatifQuestion, advice};
+use crate::whatif::{Advice, FaultOutcome, Trial, TrialRunner, WhatifQuestion, advice};
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
@@ -59,7 +59,11 @@ impl Answer {
         let mut groups: Vec<Vec<usize>> = Vec::new();
         for shard in shards {
             match groups.last_mut() {
-                Some(group) if median_outage(shard) <= median_outage(group[0]) + OUTAGE_TOLERANCE => group.push(shard),
+                Some(group)
+                    if median_outage(shard) <= median_outage(group[0]) + OUTAGE_TOLERANCE =>
+                {
+                    group.push(shard)
+                }
                 _ => groups.push(vec![shard]),
             }
         }
@@ -121,7 +125,8 @@ fn hit(plan: &Plan, trial: &Trial) -> (Vec<usize>, Vec<usize>) {
     };
     // Use the 75th percentile to ignore outages that only occur in a few runs.
     let typical_outage = |shard: usize| trial.outage(&[shard]).percentile(75);
-    let shared = shards().filter(|&shard| !is_gone(shard)).map(typical_outage).min().unwrap_or_default();
+    let shared =
+        shards().filter(|&shard| !is_gone(shard)).map(typical_outage).min().unwrap_or_default();
     let least = if shared == Span::ZERO { Span::ZERO } else { shared + OUTAGE_TOLERANCE };
     shards().partition(|&shard| is_gone(shard) || typical_outage(shard) > least)
 }

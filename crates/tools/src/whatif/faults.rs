@@ -24,7 +24,8 @@ impl Extent {
         for step in steps(plan) {
             let begins = step.after.unwrap_or(Span::ZERO);
             extent.last_start = extent.last_start.max(begins);
-            extent.last_end = extent.last_end.max(begins + step.lasts.unwrap_or(Span::ZERO) + length(step));
+            extent.last_end =
+                extent.last_end.max(begins + step.lasts.unwrap_or(Span::ZERO) + length(step));
         }
         extent
     }

@@ -73,11 +73,14 @@ fn hint(
         });
     }
     if diagnostic.topic == Topic::UnknownNode {
-        return suggest_fault(question, fault, word).map(|fault| format!("did you mean `{fault}`?"));
+        return suggest_fault(question, fault, word)
+            .map(|fault| format!("did you mean `{fault}`?"));
     }
     // The error span is empty if the fault ended too early.
     if word.is_empty() && verb == "partition" {
-        return Some(format!("quote the whole fault, for example \"partition host {host} | rest\""));
+        return Some(format!(
+            "quote the whole fault, for example \"partition host {host} | rest\""
+        ));
     }
     let is_short = word.is_empty() && fault.split_whitespace().count() <= 2;
     let takes_nodes =
@@ -103,9 +106,7 @@ fn suggest_fault(question: &WhatifQuestion<'_>, fault: &str, word: &str) -> Opti
         "hosts" | "machine" | "server" if is_host(next) => format!("host {next}"),
         "zones" => format!("zone {next}"),
         "every" => format!("each {next}"),
-        "node" | "nodes" | "master" | "replica" | "slave" if !next.is_empty() => {
-            next.to_owned()
-        }
+        "node" | "nodes" | "master" | "replica" | "slave" if !next.is_empty() => next.to_owned(),
         word if is_host(word) => format!("host {word}"),
         _ => return None,
     };

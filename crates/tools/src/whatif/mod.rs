@@ -10,11 +10,11 @@
 
 pub mod advice;
 pub mod answer;
-mod observation;
 mod each;
 mod faults;
 mod hints;
 pub mod names;
+mod observation;
 mod question;
 mod trial;
 mod verdict;
@@ -24,5 +24,5 @@ pub use crate::whatif::answer::Answer;
 pub use crate::whatif::each::{Case, Each};
 pub use crate::whatif::faults::as_typed;
 pub use crate::whatif::question::WhatifQuestion;
-pub use crate::whatif::trial::{TrialRunner, SortedSample, Trial};
+pub use crate::whatif::trial::{SortedSample, Trial, TrialRunner};
 pub use crate::whatif::verdict::{FaultOutcome, Reason, without_eligible_replica};

@@ -2,11 +2,11 @@
 
 use std::ops::ControlFlow;
 
-use crate::whatif::question::{MITIGATION_MARK, FAULT_MARK};
+use crate::whatif::question::{FAULT_MARK, MITIGATION_MARK};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Cause, Outage, Summary};
 use sim_engine::world::ProcessStatus;
-use sim_runner::runner::record::{Ending, Record, Sink, RecordEvent};
+use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink};
 use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
@@ -102,8 +102,10 @@ pub(super) fn run(plan: &Plan, seed: Seed) -> RunObservation {
             outcome.served = false;
             outcome.outage.get_or_insert((end.since(fault), Span::ZERO));
         }
-        outcome.mitigated_after = cure.filter(|_| outcome.served).map(|cure| recovery_time(&shard_outages, cure));
-        outcome.promoted = summary.as_ref().and_then(|summary| promoted_replica(summary, master.node));
+        outcome.mitigated_after =
+            cure.filter(|_| outcome.served).map(|cure| recovery_time(&shard_outages, cure));
+        outcome.promoted =
+            summary.as_ref().and_then(|summary| promoted_replica(summary, master.node));
         outcome
     });
     RunObservation {

@@ -1,7 +1,7 @@
 //! The `add-node` subcommand, which adds a master or, with `--cluster-slave`, a replica (cli §6).
 
 use super::join::JOIN_DELAY;
-use super::{ClusterMember, Host, Manager, MemberIx, ENTRY_NODE, Stop};
+use super::{ClusterMember, ENTRY_NODE, Host, Manager, MemberIx, Stop};
 use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 

@@ -7,7 +7,7 @@
 
 mod layout;
 
-use super::{Host, Manager, MemberIx, CliTerms};
+use super::{CliTerms, Host, Manager, MemberIx};
 use layout::{Layout, SAME_AS_MASTER};
 
 impl<H: Host> Manager<'_, H> {
@@ -45,7 +45,10 @@ impl<H: Host> Manager<'_, H> {
     fn layout(&self) -> Layout {
         let hosts = self.nodes_by_host();
         let hosts = hosts.iter().map(|nodes| nodes.iter().map(|&MemberIx(node)| node).collect());
-        Layout::new(hosts.collect(), self.nodes.iter().map(|node| (&node.name, node.master.as_ref())))
+        Layout::new(
+            hosts.collect(),
+            self.nodes.iter().map(|node| (&node.name, node.master.as_ref())),
+        )
     }
 
     /// Swaps the masters of an offending replica and a random other replica, unless that raises the

@@ -6,8 +6,8 @@
 
 use super::hash_order::HashOrdered;
 use super::load::text_of;
-use super::model::{OpenSlotEntry, NodesLine, nodes_lines, slot_number};
-use super::{Host, Manager, MemberIx, ENTRY_NODE, Stop};
+use super::model::{NodesLine, OpenSlotEntry, nodes_lines, slot_number};
+use super::{ENTRY_NODE, Host, Manager, MemberIx, Stop};
 use crate::admin::numbers::atoi;
 use sim_store::resp::{Reply, args};
 use sim_store::slot::{SLOTS, Slot, SlotSet};

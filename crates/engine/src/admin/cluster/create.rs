@@ -3,7 +3,7 @@
 
 use super::join::JOIN_DELAY;
 use super::model::slot_number;
-use super::{ClusterMember, Host, Manager, MemberIx, ENTRY_NODE, Stop, split_address};
+use super::{ClusterMember, ENTRY_NODE, Host, Manager, MemberIx, Stop, split_address};
 use crate::admin::cluster::check::succeeded;
 use crate::admin::host::Address;
 use crate::admin::release::USES_PRIMARY;

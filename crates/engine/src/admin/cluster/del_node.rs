@@ -56,7 +56,8 @@ impl<H: Host> Manager<'_, H> {
     /// (cli §7).
     async fn reassign_replica(&mut self, replica: MemberIx) -> Result<(), Stop> {
         let master = self.master_with_least_replicas().ok_or(Stop::Failed)?;
-        let (replica_addr, master_addr) = (self[replica].address.clone(), self[master].address.clone());
+        let (replica_addr, master_addr) =
+            (self[replica].address.clone(), self[master].address.clone());
         self.info(format_args!(">>> {replica_addr} as replica of {master_addr}\n"));
         let name = self[master].name.to_string();
         self.send_checked(replica, args(["CLUSTER", "REPLICATE", &name])).await.map(drop)

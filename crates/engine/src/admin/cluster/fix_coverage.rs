@@ -3,7 +3,7 @@
 use super::hash_order::HashOrdered;
 use super::model::{ranges_text, slot_number};
 use super::move_slot::{MoveMode, SlotMove};
-use super::{Host, Manager, MemberIx, Stop, CliTerms};
+use super::{CliTerms, Host, Manager, MemberIx, Stop};
 use crate::admin::numbers::atoi;
 use sim_store::resp::{Reply, args};
 use sim_store::slot::{Slot, SlotSet};
@@ -116,7 +116,10 @@ impl<H: Host> Manager<'_, H> {
             return false;
         }
         let slots: SlotSet = kind.iter().map(|uncovered| uncovered.slot).collect();
-        self.print(format!("The following uncovered slots have {have}:\n{}\n", ranges_text(&slots)));
+        self.print(format!(
+            "The following uncovered slots have {have}:\n{}\n",
+            ranges_text(&slots)
+        ));
         self.confirm(question).await
     }
 

@@ -2,7 +2,7 @@
 
 use super::model::OpenSlotEntry;
 use super::move_slot::{MoveMode, SlotMove};
-use super::{Host, Manager, MemberIx, ENTRY_NODE, Stop};
+use super::{ENTRY_NODE, Host, Manager, MemberIx, Stop};
 use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 use sim_store::slot::Slot;

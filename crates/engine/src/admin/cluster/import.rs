@@ -134,7 +134,11 @@ impl<H: Host> Manager<'_, H> {
 
     /// Sends a command to the source server, and prints the error and fails if it gets an error
     /// reply.
-    async fn send_to_source(&mut self, source: &ImportServer, command: Args) -> Result<Reply, Stop> {
+    async fn send_to_source(
+        &mut self,
+        source: &ImportServer,
+        command: Args,
+    ) -> Result<Reply, Stop> {
         match self.host.call(source.connection, command).await {
             Ok(Reply::Error(error)) => {
                 let address = &source.address;
@@ -143,7 +147,9 @@ impl<H: Host> Manager<'_, H> {
             Ok(reply) => Ok(reply),
             // redis-cli would retry forever here, reconnecting to its default address rather than
             // to the source.
-            Err(_) => Err(Stop::Unsupported("--cluster import after losing the source connection".into())),
+            Err(_) => {
+                Err(Stop::Unsupported("--cluster import after losing the source connection".into()))
+            }
         }
     }
 }

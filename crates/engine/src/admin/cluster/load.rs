@@ -1,7 +1,7 @@
 //! Discovery of the cluster from a single entry node (cli §3.1-cli §3.3).
 
 use super::model::{ClusterMember, NodesLine, nodes_lines};
-use super::{Host, Manager, MemberIx, ENTRY_NODE, Stop, split_address};
+use super::{ENTRY_NODE, Host, Manager, MemberIx, Stop, split_address};
 use crate::admin::host::Address;
 use sim_store::resp::{Reply, args};
 

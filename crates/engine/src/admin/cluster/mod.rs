@@ -25,12 +25,12 @@ mod messages;
 mod model;
 mod move_slot;
 mod plan;
+mod preflight;
 mod prompts;
 mod rebalance;
 mod reshard;
 mod set_timeout;
 mod table;
-mod preflight;
 
 use std::ops::{Index, IndexMut};
 
@@ -39,7 +39,7 @@ pub(super) use join::JOINING;
 use super::host::{Address, Channel, Host};
 use super::numbers::atoi;
 use super::options::{ClusterCommand, ClusterOptions, Credentials, ToolOptions};
-use super::release::{REMOVES_UNREACHABLE, ToolRelease, CliTerms};
+use super::release::{CliTerms, REMOVES_UNREACHABLE, ToolRelease};
 use super::{Shell, Stop};
 use model::{ClusterMember, NodeName};
 use sim_store::resp::{Args, Reply};

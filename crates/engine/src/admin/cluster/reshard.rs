@@ -170,7 +170,12 @@ impl<H: Host> Manager<'_, H> {
         sources
     }
 
-    fn show_plan(&mut self, sources: &[MemberIx], target: MemberIx, count: i32) -> Vec<PlannedMove> {
+    fn show_plan(
+        &mut self,
+        sources: &[MemberIx],
+        target: MemberIx,
+        count: i32,
+    ) -> Vec<PlannedMove> {
         let mut text = format!("\nReady to move {count} slots.\n  Source nodes:\n");
         for &source in sources {
             text += &format!("{}\n", self[source].describe(4));

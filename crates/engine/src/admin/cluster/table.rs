@@ -113,7 +113,8 @@ impl<H: Host> Manager<'_, H> {
                 return Err("Expected array as reply to CLUSTER GETSLOTMIGRATIONS".to_owned());
             }
         };
-        let Some(migration) = migrations.iter().find(|entry| field(entry, "slot_ranges") == ranges) else {
+        let Some(migration) = migrations.iter().find(|entry| field(entry, "slot_ranges") == ranges)
+        else {
             return Err("Slot migration not found in GETSLOTMIGRATIONS".to_owned());
         };
         match field(migration, "state") {

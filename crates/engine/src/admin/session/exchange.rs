@@ -1,6 +1,6 @@
 //! Connection handling and redirection for the plain client (cli §18.3, cli §18.5).
 
-use super::{HELP, ConnectMode, SendResult, Session};
+use super::{ConnectMode, HELP, SendResult, Session};
 use crate::admin::host::{Address, Connection, ConnectionLoss, Host, Lost};
 use crate::admin::numbers::atoi;
 use crate::admin::options::Resp3;
@@ -142,7 +142,11 @@ impl<H: Host> Session<'_, H> {
     }
 
     /// Sends a command once and handles its reply.
-    async fn send_once(&mut self, connection: Connection, words: &[Vec<u8>]) -> Result<SendResult, Stop> {
+    async fn send_once(
+        &mut self,
+        connection: Connection,
+        words: &[Vec<u8>],
+    ) -> Result<SendResult, Stop> {
         if std::mem::take(&mut self.send_asking) {
             // The reply to ASKING is ignored.
             let _ = self.host.call(connection, args(["ASKING"])).await;

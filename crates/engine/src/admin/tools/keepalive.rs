@@ -106,9 +106,15 @@ mod tests {
     fn idle_connection_times_out_after_30_seconds() {
         let received = Time::ZERO + Span::secs(7);
         let end = (received + Span::secs(30), ConnectionLoss::NoReply);
-        assert_eq!(run_until_lost(Keepalive::after_receive(received), received + Span::millis(1)), end);
+        assert_eq!(
+            run_until_lost(Keepalive::after_receive(received), received + Span::millis(1)),
+            end
+        );
         let end = (received + Span::secs(60), ConnectionLoss::NoReply);
-        assert_eq!(run_until_lost(Keepalive::after_receive(received), received + Span::secs(31)), end);
+        assert_eq!(
+            run_until_lost(Keepalive::after_receive(received), received + Span::secs(31)),
+            end
+        );
     }
 
     #[test]

@@ -4,13 +4,13 @@
 //! simulated machines. A [`Stage`](crate::stage::Stage) advances them together with the world and
 //! delivers their connection events.
 
-mod standalone;
-mod mailbox;
 mod directories;
 mod keepalive;
-mod wire_trace;
+mod mailbox;
+mod standalone;
 mod stdin;
 mod tool;
+mod wire_trace;
 
 #[cfg(test)]
 mod tests;
@@ -19,17 +19,17 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 
-use crate::admin::{Address, ExitCode, Shell, CliRunError, initial_addresses};
+use crate::admin::{Address, CliRunError, ExitCode, Shell, initial_addresses};
 use crate::network::{NodeNo, Site};
 pub use crate::world::ToolNo;
 use crate::world::{ClientNotification, Program, World};
-pub use wire_trace::SentRequest;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 use sim_store::rules::version::Release;
 use sim_store::time::Time;
 use tool::Tool;
 pub use tool::resolve;
+pub use wire_trace::SentRequest;
 
 /// The arguments and environment for starting `redis-cli`.
 #[derive(Debug, Clone, Default)]
@@ -68,9 +68,7 @@ pub enum Status {
     /// The process is waiting for a server or sleeping.
     Running,
     /// The process is waiting for input.
-    Asks {
-        question: String,
-    },
+    Asks { question: String },
     /// The process exited.
     Ended(ExitCode),
     /// The process was interrupted, or killed on reaching its request limit.

@@ -73,7 +73,8 @@ impl ToolHarness {
         let typed = typed.iter().map(|&line| line.to_owned()).collect();
         let shell = TERMINAL;
         let kill_after = kill_after.and_then(NonZeroU32::new);
-        self.tools.start(&mut self.world, Invocation { words, shell, typed, dies_after: kill_after })
+        self.tools
+            .start(&mut self.world, Invocation { words, shell, typed, dies_after: kill_after })
     }
 
     /// Runs a tool for up to a minute of virtual time.
@@ -282,7 +283,11 @@ fn rebooted_server_resets_old_connections_18_5() {
     let back = Some(Span::secs(5));
     let (at, text) = after_a_power_failure("-p 7000 silence", &[], back);
     assert_eq!(text, "Error: Connection reset by peer\n");
-    assert_eq!(at.since(Time::ZERO).as_millis() / 1_000, 16, "the first keepalive probe should detect the reset");
+    assert_eq!(
+        at.since(Time::ZERO).as_millis() / 1_000,
+        16,
+        "the first keepalive probe should detect the reset"
+    );
     let cluster = "--cluster call 127.0.0.1:7000 silence";
     let (at, _) = after_a_power_failure(cluster, &[], back);
     assert!(at <= Time::ZERO + Span::secs(17), "{at:?}");

@@ -8,16 +8,18 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU32;
 use std::rc::Rc;
 
-use super::mailbox::{ToolMailbox, MailboxHost, Request, ToolResponse};
 use super::keepalive::Keepalive;
+use super::mailbox::{MailboxHost, Request, ToolMailbox, ToolResponse};
 use super::stdin::Stdin;
 use super::{BlockedOn, Invocation, SentRequest, Status};
 use crate::admin::cluster::JOINING;
 use crate::admin::executor::Task;
 use crate::admin::host::{Address, Connection, Echo, Lost};
-use crate::admin::{ExitCode, CliRunError, run};
+use crate::admin::{CliRunError, ExitCode, run};
 use crate::network::Site;
-use crate::world::{ClientEvent, ClientNo, ClientOwner, ClientNotification, Program, ToolNo, World};
+use crate::world::{
+    ClientEvent, ClientNo, ClientNotification, ClientOwner, Program, ToolNo, World,
+};
 use sim_store::rng::Seed;
 use sim_store::rules::version::Release;
 use sim_store::time::{EventId, Span, Time};
@@ -203,7 +205,11 @@ impl Tool {
         });
     }
 
-    fn run_until_blocked<P: Program>(&mut self, world: &mut World<P>, mut ready: Option<ToolResponse>) {
+    fn run_until_blocked<P: Program>(
+        &mut self,
+        world: &mut World<P>,
+        mut ready: Option<ToolResponse>,
+    ) {
         while self.end.is_none()
             && let Some(answer) = ready.take().or_else(|| self.take_response(world))
         {
@@ -222,13 +228,13 @@ impl Tool {
                         let connection = Connection(client.0);
                         let watch = Keepalive::after_receive(world.now());
                         self.next_probe = self.next_probe.min(watch.next());
-                        self.open
-                            .insert(connection, OpenConnection { client, to: to.clone(), keepalive: watch });
+                        self.open.insert(
+                            connection,
+                            OpenConnection { client, to: to.clone(), keepalive: watch },
+                        );
                         Ok(connection)
                     }
-                    _ if world.now().since(since) >= CONNECT_TIMEOUT => {
-                        Err("Connection timed out")
-                    }
+                    _ if world.now().since(since) >= CONNECT_TIMEOUT => Err("Connection timed out"),
                     _ => Err("Connection refused"),
                 };
                 ToolResponse::Connected(outcome.map_err(str::to_owned))
@@ -294,7 +300,11 @@ impl Tool {
         None
     }
 
-    fn begin<P: Program>(&mut self, world: &mut World<P>, request: Request) -> Option<ToolResponse> {
+    fn begin<P: Program>(
+        &mut self,
+        world: &mut World<P>,
+        request: Request,
+    ) -> Option<ToolResponse> {
         self.waiting = match request {
             Request::Connect(to) => match resolve(&to) {
                 Ok(address) => {
@@ -354,7 +364,8 @@ fn read<P: Program>(
     client: ClientNo,
     world: &mut World<P>,
 ) -> Option<ClientEvent> {
-    let notification = unread.remove(unread.iter().position(|notification| notification.client == client)?);
+    let notification =
+        unread.remove(unread.iter().position(|notification| notification.client == client)?);
     world.react_to(notification.during);
     Some(notification.event)
 }

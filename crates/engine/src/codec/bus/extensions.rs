@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use crate::codec::bus::{FieldReader, FieldWriter, NAME_BYTES, WireError};
-use sim_node::wire::section::{Extensions, AnnouncedNames};
+use sim_node::wire::section::{AnnouncedNames, Extensions};
 use sim_store::id::{Ids, NodeId};
 
 /// The `CLUSTERMSG_FLAG0_EXT_DATA` bit, which advertises support for extensions.

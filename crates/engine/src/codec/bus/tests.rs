@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::{FORCE_ACK, WireError, decode, encode, encode_extended, length, supports_extensions};
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, Epoch, HEADER_BYTES, MessageType, Packet, PacketPool};
-use sim_node::wire::section::{Extensions, AnnouncedNames, Gossip};
+use sim_node::wire::section::{AnnouncedNames, Extensions, Gossip};
 use sim_store::id::{Endpoint, Ids, NodeId};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
@@ -180,7 +180,11 @@ fn extensions_round_trip() {
     let back = decode(&bytes, &mut ids).unwrap();
     assert_eq!(format!("{back:?}"), format!("{packet:?}"));
     packet.kind = MessageType::AuthRequest;
-    assert_eq!(encode_extended(&packet, &ids).len(), plain.len(), "only heartbeats should carry extensions");
+    assert_eq!(
+        encode_extended(&packet, &ids).len(),
+        plain.len(),
+        "only heartbeats should carry extensions"
+    );
 }
 
 #[test]

@@ -77,7 +77,8 @@ impl Electorate {
     ) -> bool {
         let was_master = |name| {
             let own = self.stepped_down.get(&name).copied();
-            self.lost_last_slot(name).is_some_and(|ceased| ceased.max(own.unwrap_or(ceased)) >= since)
+            self.lost_last_slot(name)
+                .is_some_and(|ceased| ceased.max(own.unwrap_or(ceased)) >= since)
         };
         let was_majority = |masters: &MasterNames| {
             let all = masters.iter().filter(|&&master| self.is_member(view, node, master)).count();
@@ -86,11 +87,16 @@ impl Electorate {
                 old.is_some_and(|old| masters.contains(old) && !nodes.contains(old))
             };
             let is_unaware = |name: &NodeIx| {
-                let mut successors = self.unaware.range((*name, NodeIx(0))..=(*name, NodeIx(u32::MAX)));
+                let mut successors =
+                    self.unaware.range((*name, NodeIx(0))..=(*name, NodeIx(u32::MAX)));
                 successors.any(|((_, successor), &until)| {
                     // One that has died may not have told any node, and the shard has no other vote.
-                    let is_dead = view.named(*successor).is_none_or(|successor| !view.node(successor).is_responsive());
-                    (self.now <= until || is_dead) && masters.contains(successor) && !nodes.contains(successor)
+                    let is_dead = view
+                        .named(*successor)
+                        .is_none_or(|successor| !view.node(successor).is_responsive());
+                    (self.now <= until || is_dead)
+                        && masters.contains(successor)
+                        && !nodes.contains(successor)
                 })
             };
             // Of two with the same slots and epoch each node keeps to the one that it has heard of first (§5.8.3).
@@ -113,8 +119,9 @@ impl Electorate {
             || was_majority(&self.settled_for(view.node(node)))
             || !self.died_early.is_empty() && {
                 let node_view = view.node(node);
-                let is_known =
-                    |name: &&NodeIx| !self.died_early.contains(*name) || node_view.owns_slots(**name);
+                let is_known = |name: &&NodeIx| {
+                    !self.died_early.contains(*name) || node_view.owns_slots(**name)
+                };
                 was_majority(&self.settled.iter().filter(is_known).copied().collect())
             }
     }
@@ -160,8 +167,9 @@ impl Electorate {
         predicate: impl Fn(NodeIx) -> bool,
     ) -> bool {
         let members = masters.iter().filter(|&&master| self.is_member(view, node, master));
-        let (matching, all) =
-            members.fold((0, 0), |(matching, all), &master| (matching + usize::from(predicate(master)), all + 1));
+        let (matching, all) = members.fold((0, 0), |(matching, all), &master| {
+            (matching + usize::from(predicate(master)), all + 1)
+        });
         matching >= majority(all)
     }
 
@@ -174,8 +182,10 @@ impl Electorate {
         }
         let answers = view.named(master).is_some_and(|node| view.node(node).is_responsive());
         let replaced = || {
-            let own =
-                self.unaware.keys().filter(|&&(old, successor)| successor == master && !self.owns_slots(old));
+            let own = self
+                .unaware
+                .keys()
+                .filter(|&&(old, successor)| successor == master && !self.owns_slots(old));
             own.map(|&(old, _)| old)
         };
         let is_held = |by: &NodeView| match answers {
@@ -185,7 +195,8 @@ impl Electorate {
                     && (by.owns_slots(master) || replaced().any(|old| by.owns_slots(old)))
             }
         };
-        let mut others = node_view.known().filter_map(|other| view.named(other)).map(|no| view.node(no));
+        let mut others =
+            node_view.known().filter_map(|other| view.named(other)).map(|no| view.node(no));
         is_held(node_view) || others.any(|other| other.is_responsive() && is_held(other))
     }
 }

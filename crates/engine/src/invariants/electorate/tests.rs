@@ -375,8 +375,9 @@ fn replaced_master_counts_until_it_steps_down() {
     let replaced = mock.now();
     mock.advance(Span::secs(3));
     let since = mock.now();
-    let was_majority =
-        |mock: &MockCluster| mock.electorate().was_majority(mock.view(), NodeNo(1), since, &names(&[0, 1]));
+    let was_majority = |mock: &MockCluster| {
+        mock.electorate().was_majority(mock.view(), NodeNo(1), since, &names(&[0, 1]))
+    };
     assert!(replaced < since && !was_majority(&mock));
     mock.emit(0, moved(0, Some(3)));
     assert!(was_majority(&mock), "it has only just ceased to claim any slots");

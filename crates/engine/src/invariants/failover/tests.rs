@@ -135,7 +135,11 @@ fn failed_manual_failover_delays_election_8_2_4() {
         // Four node timeouts after it has asked, it asks again.
         mock.advance(Span::secs(4));
         mock.promote(3, 0, PromotionBasis::Nobody);
-        assert_eq!(mock.final_violations(Invariant::ShardsGetNewMasters), expected, "{was_commanded}");
+        assert_eq!(
+            mock.final_violations(Invariant::ShardsGetNewMasters),
+            expected,
+            "{was_commanded}"
+        );
     }
 }
 
@@ -162,7 +166,11 @@ fn replica_that_counts_extra_master_needs_more_votes() {
             mock.emit(5, given);
         }
         mock.kill(2);
-        assert_eq!(mock.final_violations(Invariant::ShardsGetNewMasters), expected, "{was_commanded}");
+        assert_eq!(
+            mock.final_violations(Invariant::ShardsGetNewMasters),
+            expected,
+            "{was_commanded}"
+        );
     }
 }
 

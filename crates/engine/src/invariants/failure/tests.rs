@@ -91,9 +91,7 @@ fn first_winner_counts_if_votes_are_not_spaced_8_4() {
 
 #[test]
 fn fail_message_needs_a_sender_with_quorum() {
-    for (has_counted, expected) in
-        [(true, None), (false, Some("fail-message-without-quorum"))]
-    {
+    for (has_counted, expected) in [(true, None), (false, Some("fail-message-without-quorum"))] {
         let mut mock = MockCluster::new();
         mock.emit(1, suspect(0));
         mock.emit(2, suspect(0));
@@ -203,7 +201,8 @@ fn minority_between_state_checks_is_ignored() {
 #[test]
 fn a_replica_does_not_wait_and_may_take_over_at_once_6_6_6() {
     let reason = "served-early-after-minority";
-    let promoted = Notice::Promoted { over: NodeIx(0), epoch: Epoch(8), by: PromotionBasis::Nobody };
+    let promoted =
+        Notice::Promoted { over: NodeIx(0), epoch: Epoch(8), by: PromotionBasis::Nobody };
     let role = Notice::Role { of: NodeIx(3), role: NodeRole::Master };
     for (notices, expected) in
         [([state(true), promoted, role], None), ([promoted, state(true), role], Some(reason))]
@@ -226,7 +225,10 @@ fn a_slow_disk_does_not_keep_a_new_master_from_counting_the_others() {
         let mut mock = MockCluster::new();
         mock.emit_batch(3, [suspect(0), suspect(1), state(false)]);
         mock.advance(Span::secs(5));
-        mock.emit_partial(3, Notice::Promoted { over: NodeIx(0), epoch: Epoch(8), by: PromotionBasis::Nobody });
+        mock.emit_partial(
+            3,
+            Notice::Promoted { over: NodeIx(0), epoch: Epoch(8), by: PromotionBasis::Nobody },
+        );
         mock.advance(Span::millis(300));
         let role = Notice::Role { of: NodeIx(3), role: NodeRole::Master };
         mock.emit_batch(3, [role, moved(0, Some(3))]);

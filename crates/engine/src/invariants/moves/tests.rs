@@ -64,14 +64,15 @@ fn atomically_migrated_slot_stays_moved() {
 
 #[test]
 fn successor_of_old_owner_does_not_get_a_moved_slot() {
-    for (needed, reason) in [
-        (2, "slot-reverted-by-failover"),
-        (0, "slot-reverted-by-takeover"),
-    ] {
+    for (needed, reason) in [(2, "slot-reverted-by-failover"), (0, "slot-reverted-by-takeover")] {
         let mut mock = moved(&[1, 0]);
         mock.kill(0);
         let from = mock.group(&[1, 2]);
-        let by = if needed > 0 { PromotionBasis::Votes { from, needed } } else { PromotionBasis::Nobody };
+        let by = if needed > 0 {
+            PromotionBasis::Votes { from, needed }
+        } else {
+            PromotionBasis::Nobody
+        };
         mock.promote(3, 0, by);
         assert_eq!(mock.final_violations(MOVED), [reason]);
     }
@@ -85,7 +86,11 @@ fn successor_of_old_owner_does_not_get_a_moved_slot() {
     mock.kill(1);
     mock.promote(4, 1, PromotionBasis::Nobody);
     mock.assign_slots((slot_range(0).0, slot_range(0).0), Some(4));
-    assert_eq!(mock.final_violations(MOVED), NOTHING, "it is with who has taken over from its new owner");
+    assert_eq!(
+        mock.final_violations(MOVED),
+        NOTHING,
+        "it is with who has taken over from its new owner"
+    );
 }
 
 #[test]
@@ -97,9 +102,7 @@ fn accepted_failover_must_complete() {
 
 #[test]
 fn forgotten_replica_gets_no_votes_5_1() {
-    for (forgotten, expected) in
-        [(true, &[][..]), (false, &["accepted-failover-missing"])]
-    {
+    for (forgotten, expected) in [(true, &[][..]), (false, &["accepted-failover-missing"])] {
         let mut mock = MockCluster::new();
         if forgotten {
             mock.emit(1, Notice::Forgotten(NodeIx(3)));
@@ -116,7 +119,9 @@ fn a_replica_is_refused_votes_while_a_slot_is_given_away_8_4_6() {
     // Master 1 gets a slot of master 0, whose replica is told to take over.
     for (commanded, is_late) in [(&[2][..], false), (&[2, 0], false), (&[2, 0, 1], true)] {
         let mut mock = MockCluster::new();
-        commanded.iter().for_each(|&node| mock.order(node, AdminCommand::GiveSlot(slot, NodeIx(1))));
+        commanded
+            .iter()
+            .for_each(|&node| mock.order(node, AdminCommand::GiveSlot(slot, NodeIx(1))));
         mock.order(3, AdminCommand::FailOver);
         assert_eq!(mock.final_violations(MOVED).contains(&late), is_late, "{commanded:?}");
     }
@@ -177,9 +182,10 @@ fn last_failover_command_wins() {
 
 #[test]
 fn when_a_master_has_failed_any_replica_may_be_elected_8_2() {
-    for (order, expected) in
-        [(AdminCommand::FailOver, &[][..]), (AdminCommand::ForceFailOver, &["forced-failover-reverted"])]
-    {
+    for (order, expected) in [
+        (AdminCommand::FailOver, &[][..]),
+        (AdminCommand::ForceFailOver, &["forced-failover-reverted"]),
+    ] {
         let mut mock = MockCluster::new();
         mock.emit_all(follows(4, 0));
         let by = PromotionBasis::Votes { from: mock.group(&[1, 2]), needed: 2 };
@@ -386,10 +392,7 @@ fn refused_command_keeps_earlier_request() {
 
 #[test]
 fn takeover_is_blamed_even_after_replacement() {
-    let (back, taken) = (
-        "unimported-slot-reverted",
-        "slot-reverted-by-takeover",
-    );
+    let (back, taken) = ("unimported-slot-reverted", "slot-reverted-by-takeover");
     // The third node is told to take over while the slot is given away, before that, or not at all.
     for (at, expected) in [(1, taken), (0, taken), (2, back)] {
         let (mut mock, slot) = (MockCluster::new(), slot_range(0).0);
@@ -452,8 +455,7 @@ fn takeover_must_persist() {
 
 #[test]
 fn a_takeover_that_came_before_a_failover_undoes_it() {
-    for (is_voted, expected) in
-        [(false, "slot-reverted-by-takeover"), (true, "failover-reverted")]
+    for (is_voted, expected) in [(false, "slot-reverted-by-takeover"), (true, "failover-reverted")]
     {
         let mut mock = MockCluster::new();
         let from = mock.group(&[1, 2]);
@@ -528,7 +530,10 @@ fn unsaved_or_unannounced_takeover_is_exempt() {
     {
         let mut mock = MockCluster::new();
         mock.emit(3, Notice::Ordered(AdminCommand::TakeOver));
-        mock.emit(3, Notice::Promoted { over: NodeIx(0), epoch: Epoch(9), by: PromotionBasis::Nobody });
+        mock.emit(
+            3,
+            Notice::Promoted { over: NodeIx(0), epoch: Epoch(9), by: PromotionBasis::Nobody },
+        );
         if is_saved {
             mock.save(3, Span::ZERO);
         }

@@ -243,7 +243,8 @@ fn acknowledged_writes_move_with_their_slots() {
     for (acknowledged, promotions, expected) in
         [(1, vec![], true), (6, vec![], false), (1, vec![promotion], false)]
     {
-        let writes = Writes { promotions, imports: vec![(second(5), successor)], ..Writes::default() };
+        let writes =
+            Writes { promotions, imports: vec![(second(5), successor)], ..Writes::default() };
         let write = (master, second(acknowledged));
         assert_eq!(writes.was_left_behind(write, successor, second(9)), expected);
     }
@@ -268,7 +269,10 @@ fn replaced_master_may_serve_briefly() {
     };
     assert_eq!([15, 22, 30].map(|at| serves_too_long(&writes, at)), [false, false, true]);
     writes.saw_takeover.insert(NodeNo(1), second(28));
-    assert!(serves_too_long(&writes, 30), "another master counts a node that was told to take over");
+    assert!(
+        serves_too_long(&writes, 30),
+        "another master counts a node that was told to take over"
+    );
     writes.saw_takeover.insert(NodeNo(0), second(28));
     assert!(!serves_too_long(&writes, 30), "it counts that one itself");
     writes.saw_takeover.clear();

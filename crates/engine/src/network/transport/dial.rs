@@ -99,14 +99,26 @@ impl Network {
         let arrival = handshake_arrival(network, latencies, connection, link, now);
         match self.ports.get(connection.dialled).listener(connection.kind) {
             Some(_) => Attempt::Arrives(arrival),
-            None => Attempt::Unheard(handshake_arrival(network, latencies, connection, link.other(), arrival)),
+            None => Attempt::Unheard(handshake_arrival(
+                network,
+                latencies,
+                connection,
+                link.other(),
+                arrival,
+            )),
         }
     }
 
     /// Returns the time at which the SYN-ACK or RST reaches the connecting side.
     pub(crate) fn syn_reply_arrival(&mut self, now: Time, opener: LinkId) -> Time {
         let connection = &mut self.connections[opener.connection()];
-        handshake_arrival((&self.paths, &self.config), &mut self.latencies, connection, opener.other(), now)
+        handshake_arrival(
+            (&self.paths, &self.config),
+            &mut self.latencies,
+            connection,
+            opener.other(),
+            now,
+        )
     }
 
     /// Returns the arrival time of a message that is neither buffered nor lost.
@@ -129,6 +141,7 @@ fn handshake_arrival(
     now: Time,
 ) -> Time {
     let path = path_of(paths, connection, from);
-    let arrival = now + delivery::handshake_delay(path, config, connection.latency(from, latencies), now);
+    let arrival =
+        now + delivery::handshake_delay(path, config, connection.latency(from, latencies), now);
     connection.in_order(from, arrival)
 }

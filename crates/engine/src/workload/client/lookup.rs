@@ -12,7 +12,11 @@ use sim_store::time::Time;
 
 impl VirtualClient {
     /// Returns the endpoint of a random cluster member.
-    pub(super) fn random_endpoint(&mut self, net: &impl Transport, shared: &mut Shared) -> EndpointNo {
+    pub(super) fn random_endpoint(
+        &mut self,
+        net: &impl Transport,
+        shared: &mut Shared,
+    ) -> EndpointNo {
         let members = shared.endpoints.members();
         let node = members[self.rng.below(members.len() as u32) as usize];
         shared.endpoints.of_node(net, node)

@@ -16,7 +16,12 @@ impl VirtualClient {
     }
 
     /// Probes the next random node, or fails the command if none remain.
-    pub(super) fn probe_next(&mut self, net: &mut impl Transport, shared: &mut Shared, position: usize) {
+    pub(super) fn probe_next(
+        &mut self,
+        net: &mut impl Transport,
+        shared: &mut Shared,
+        position: usize,
+    ) {
         let untried = self.untried.get_mut(position).filter(|untried| !untried.is_empty());
         let Some(untried) = untried else { return self.fail(net.now(), shared, position) };
         let at = self.rng.below(untried.len() as u32);

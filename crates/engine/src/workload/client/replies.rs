@@ -1,11 +1,11 @@
 //! Reply handling for a simulated client.
 
-use crate::workload::history::{AckedValue, parse_counter};
 use crate::workload::client::{
     ClientCommand, CommandStage, ExpectedReply, FailedCommand, Refresh, VirtualClient,
 };
-use crate::workload::outage::WriteAttempt;
 use crate::workload::endpoints::EndpointNo;
+use crate::workload::history::{AckedValue, parse_counter};
+use crate::workload::outage::WriteAttempt;
 use crate::workload::settings::Library;
 use crate::workload::shared::Shared;
 use crate::workload::slot_map::{Redirection, redirection};
@@ -63,7 +63,9 @@ impl VirtualClient {
             ExpectedReply::Command(endpoint, number) => {
                 self.handle_reply(net, shared, endpoint, number, reply)
             }
-            ExpectedReply::Wait(place, number) => self.handle_wait_reply(net, shared, place, number, reply),
+            ExpectedReply::Wait(place, number) => {
+                self.handle_wait_reply(net, shared, place, number, reply)
+            }
             ExpectedReply::Pong(place, number) if reply.error().is_some() => {
                 self.probe_failed(net, place, number);
             }
@@ -172,7 +174,12 @@ impl VirtualClient {
             shared.tally.redirections += 1;
         } else {
             let ClientCommand { key, sent, is_routed: was_told, is_read, .. } = *command;
-            shared.record_error(key, WriteAttempt { sent, to: from, is_routed: was_told }, is_read, error);
+            shared.record_error(
+                key,
+                WriteAttempt { sent, to: from, is_routed: was_told },
+                is_read,
+                error,
+            );
             return self.finish(now, shared, position);
         }
         match redirect {

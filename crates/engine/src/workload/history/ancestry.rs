@@ -1,7 +1,7 @@
 //! The ancestry of a key, traced back from the dataset that currently holds it.
 
-use crate::workload::history::lineage::{DatasetLineages, LineageNo};
 use crate::workload::history::key_history::KeyHistory;
+use crate::workload::history::lineage::{DatasetLineages, LineageNo};
 use sim_store::time::Time;
 
 /// A point at which a dataset or a single key diverged. Writes with values above `inherited` did
@@ -25,7 +25,13 @@ pub(super) struct KeyAncestry {
 
 impl KeyAncestry {
     /// Rebuilds the ancestry by walking back from a lineage.
-    pub(super) fn trace(&mut self, lineages: &DatasetLineages, key_history: &KeyHistory, key: usize, from: LineageNo) {
+    pub(super) fn trace(
+        &mut self,
+        lineages: &DatasetLineages,
+        key_history: &KeyHistory,
+        key: usize,
+        from: LineageNo,
+    ) {
         self.points.clear();
         self.lineages.clear();
         self.branches.clear();
@@ -40,7 +46,9 @@ impl KeyAncestry {
                 self.branches[index] = Some((self.points.len(), limit));
                 among = index;
             }
-            let (point, next) = match branch.and_then(|index| key_history.branches[index].from.as_deref()) {
+            let (point, next) = match branch
+                .and_then(|index| key_history.branches[index].from.as_deref())
+            {
                 Some(origin) => {
                     let (at, incident) = (origin.at, origin.incident);
                     (BranchPoint { inherited: origin.inherited, at, incident }, Ok(origin.branch))
@@ -49,7 +57,10 @@ impl KeyAncestry {
                     let current = &lineages[lineage];
                     let Some(parent) = current.parent else { return };
                     let inherited = current.inherited(key);
-                    (BranchPoint { inherited, at: current.began, incident: current.incident }, Err(parent))
+                    (
+                        BranchPoint { inherited, at: current.began, incident: current.incident },
+                        Err(parent),
+                    )
                 }
             };
             limit = limit.min(point.inherited);
@@ -80,7 +91,11 @@ impl KeyAncestry {
         value: u32,
     ) -> impl Iterator<Item = BranchPoint> + '_ {
         let behind = self.branches[branch].map_or(0, |(behind, _)| behind);
-        self.points[..behind].iter().rev().skip_while(move |point| point.inherited >= value).copied()
+        self.points[..behind]
+            .iter()
+            .rev()
+            .skip_while(move |point| point.inherited >= value)
+            .copied()
     }
 
     /// Returns the branch points since the current data diverged from a lineage, in time order.
@@ -89,8 +104,10 @@ impl KeyAncestry {
         lineages: &DatasetLineages,
         lineage: LineageNo,
     ) -> impl Iterator<Item = BranchPoint> + '_ {
-        let mut ancestors = std::iter::successors(Some(lineage), |&lineage| lineages[lineage].parent);
-        let common = ancestors.find_map(|lineage| self.lineages.iter().find(|&&(ancestor, _)| ancestor == lineage));
+        let mut ancestors =
+            std::iter::successors(Some(lineage), |&lineage| lineages[lineage].parent);
+        let common = ancestors
+            .find_map(|lineage| self.lineages.iter().find(|&&(ancestor, _)| ancestor == lineage));
         self.points[..common.map_or(0, |&(_, behind)| behind)].iter().rev().copied()
     }
 }

@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
-use crate::workload::history::owners::{bus_of, importers, find_by_id, owners};
-use crate::workload::history::key_history::{AckedWrite, KeyHistory, WriteRun};
-use crate::workload::history::ancestry::{BranchPoint, KeyAncestry};
-use crate::workload::history::{FullResyncRecord, Loss, WriteHistory};
 use crate::workload::event::{Cause, Event};
+use crate::workload::history::ancestry::{BranchPoint, KeyAncestry};
+use crate::workload::history::key_history::{AckedWrite, KeyHistory, WriteRun};
+use crate::workload::history::owners::{bus_of, find_by_id, importers, owners};
+use crate::workload::history::{FullResyncRecord, Loss, WriteHistory};
 use crate::world::World;
 use sim_node::Node;
 use sim_store::slot::Slot;
@@ -35,7 +35,7 @@ pub(crate) struct WriteAudit {
 /// The cause to which a lost write is attributed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Blame {
-    /// An index into [`incidents`](WriteBooks::incidents).
+    /// An index into [`incidents`](WriteHistory::incidents).
     Incident(usize),
     /// A stale master, the node that replaced it, and that node's config epoch.
     Merge(NodeNo, NodeNo, u64),
@@ -91,10 +91,18 @@ impl<'a> WriteAuditor<'a> {
         let lineage = node.and_then(|node| lineages.current(node));
         // A migrated key may not have been written since it moved, so fall back to its last
         // lineage.
-        let is_home = |lineage| key_history.home.is_none_or(|home| lineages[home].root == lineages[lineage].root);
-        let Some(lineage) = lineage.filter(|&lineage| is_home(lineage)).or(key_history.home).or(lineage) else { return };
+        let is_home = |lineage| {
+            key_history.home.is_none_or(|home| lineages[home].root == lineages[lineage].root)
+        };
+        let Some(lineage) =
+            lineage.filter(|&lineage| is_home(lineage)).or(key_history.home).or(lineage)
+        else {
+            return;
+        };
         self.ancestry.trace(lineages, key_history, key, lineage);
-        let count = holder.map(|(_, server)| key_history.valid_prefix_len(server, |branch| self.ancestry.limit(branch)));
+        let count = holder.map(|(_, server)| {
+            key_history.valid_prefix_len(server, |branch| self.ancestry.limit(branch))
+        });
         let mut present = 0;
         for entry in key_history.recent.iter().rev() {
             let run = WriteRun { first: entry.value, last: *entry };
@@ -161,10 +169,17 @@ impl<'a> WriteAuditor<'a> {
         kept.map_or(0, |kept| (u64::from(kept) + 1).saturating_sub(first.into()))
     }
 
-    fn blame(&self, key_history: &KeyHistory, value: u32, write: &AckedWrite, holder: NodeNo) -> Blame {
+    fn blame(
+        &self,
+        key_history: &KeyHistory,
+        value: u32,
+        write: &AckedWrite,
+        holder: NodeNo,
+    ) -> Blame {
         let branch = write.branch as usize;
         if value == 0 {
-            let incident = key_history.branches[branch].from.as_ref().and_then(|origin| origin.incident);
+            let incident =
+                key_history.branches[branch].from.as_ref().and_then(|origin| origin.incident);
             return incident.map_or(Blame::Unseen(write.by), Blame::Incident);
         }
         // The acknowledging node may have diverged until its next full resync.
@@ -172,15 +187,22 @@ impl<'a> WriteAuditor<'a> {
         let load = loads.iter().find(|load| load.node == write.by && load.at >= write.at);
         let merged = || match load {
             Some(load) => Blame::Merge(write.by, load.master, load.epoch),
-            None if holder == write.by => self.migrated(key_history, write).unwrap_or(Blame::Unseen(holder)),
+            None if holder == write.by => {
+                self.migrated(key_history, write).unwrap_or(Blame::Unseen(holder))
+            }
             None => Blame::Merge(write.by, holder, self.epoch(holder)),
         };
         if self.ancestry.includes(branch) {
             let points = self.ancestry.points_from(branch, value);
-            let mut points = points.filter(|&point| !self.predates_write(key_history, point, write));
-            return points.find_map(|point| self.blame_branch_point(point, write)).unwrap_or_else(merged);
+            let mut points =
+                points.filter(|&point| !self.predates_write(key_history, point, write));
+            return points
+                .find_map(|point| self.blame_branch_point(point, write))
+                .unwrap_or_else(merged);
         }
-        let mut points = self.ancestry.points_since(&self.history.lineages, key_history.branches[branch].lineage);
+        let mut points = self
+            .ancestry
+            .points_since(&self.history.lineages, key_history.branches[branch].lineage);
         let affects_writer = |cause| match cause {
             Cause::Restart(node) | Cause::Flush(node) | Cause::Unseen(node) => node == write.by,
             Cause::Failover { .. } | Cause::Merge { .. } => true,
@@ -188,7 +210,8 @@ impl<'a> WriteAuditor<'a> {
         let taken = points.find_map(|point| {
             let is_to_blame = affects_writer(self.history.incidents[point.incident?].cause);
             let is_in_time = load.is_none_or(|load| point.at <= load.at);
-            let is_to_blame = is_to_blame && is_in_time && !self.predates_write(key_history, point, write);
+            let is_to_blame =
+                is_to_blame && is_in_time && !self.predates_write(key_history, point, write);
             if is_to_blame { self.blame_branch_point(point, write) } else { None }
         });
         taken.unwrap_or_else(merged)
@@ -209,17 +232,26 @@ impl<'a> WriteAuditor<'a> {
     ///
     /// An earlier branch point still counts if the acknowledging node was a stale master that had
     /// not resynced yet, or if the reply was in flight while the node lost its data.
-    fn predates_write(&self, key_history: &KeyHistory, point: BranchPoint, write: &AckedWrite) -> bool {
+    fn predates_write(
+        &self,
+        key_history: &KeyHistory,
+        point: BranchPoint,
+        write: &AckedWrite,
+    ) -> bool {
         let cause = point.incident.map(|incident| self.history.incidents[incident].cause);
-        let began = self.history.lineages[key_history.branches[write.branch as usize].lineage].began;
-        let is_resync_between =
-            |load: &FullResyncRecord| load.node == write.by && (point.at..=write.at).contains(&load.at);
+        let began =
+            self.history.lineages[key_history.branches[write.branch as usize].lineage].began;
+        let is_resync_between = |load: &FullResyncRecord| {
+            load.node == write.by && (point.at..=write.at).contains(&load.at)
+        };
         point.at < write.at
             && match cause {
                 Some(Cause::Failover { heir, .. }) if heir != write.by => {
                     self.history.resyncs.iter().any(is_resync_between)
                 }
-                Some(Cause::Restart(node) | Cause::Flush(node)) if node == write.by => began > point.at,
+                Some(Cause::Restart(node) | Cause::Flush(node)) if node == write.by => {
+                    began > point.at
+                }
                 _ => true,
             }
     }
@@ -228,7 +260,9 @@ impl<'a> WriteAuditor<'a> {
     fn blame_branch_point(&self, point: BranchPoint, write: &AckedWrite) -> Option<Blame> {
         let incident = point.incident?;
         Some(match self.history.incidents[incident].cause {
-            Cause::Failover { heir: successor, epoch, .. } if write.at >= point.at && write.by != successor => {
+            Cause::Failover { heir: successor, epoch, .. }
+                if write.at >= point.at && write.by != successor =>
+            {
                 Blame::Merge(write.by, successor, epoch)
             }
             _ => Blame::Incident(incident),

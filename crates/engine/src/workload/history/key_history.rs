@@ -106,7 +106,11 @@ impl KeyHistory {
 
     /// Records an acknowledged write. `has_no_fork_between` reports whether a lineage had no forks between two
     /// times.
-    pub(super) fn record(&mut self, entry: AckedWrite, has_no_fork_between: impl Fn(LineageNo, Time, Time) -> bool) {
+    pub(super) fn record(
+        &mut self,
+        entry: AckedWrite,
+        has_no_fork_between: impl Fn(LineageNo, Time, Time) -> bool,
+    ) {
         // Evict before pushing so that the deque never grows.
         if self.recent.len() == RECENT_WRITES
             && let Some(oldest) = self.recent.pop_front()

@@ -25,7 +25,7 @@ pub(super) struct DatasetLineage {
     /// The oldest ancestor of this lineage.
     pub(super) root: LineageNo,
     pub(super) began: Time,
-    /// The index in [`incidents`](super::WriteBooks::incidents) of the event that caused the fork.
+    /// The index in [`incidents`](super::WriteHistory::incidents) of the event that caused the fork.
     pub(super) incident: Option<usize>,
     /// The times at which child lineages forked from this one.
     forks: Vec<Time>,
@@ -120,12 +120,25 @@ impl DatasetLineages {
         if let Some(parent) = parent {
             self.all[parent.0 as usize].forks.push(began);
         }
-        self.all.push(DatasetLineage { parent, root, began, incident, forks: Vec::new(), inherited });
+        self.all.push(DatasetLineage {
+            parent,
+            root,
+            began,
+            incident,
+            forks: Vec::new(),
+            inherited,
+        });
         lineage
     }
 
     /// Records that a node's data now belongs to the given lineage.
-    pub(super) fn enter(&mut self, node: NodeNo, since: Time, lineage: LineageNo, is_replica: bool) {
+    pub(super) fn enter(
+        &mut self,
+        node: NodeNo,
+        since: Time,
+        lineage: LineageNo,
+        is_replica: bool,
+    ) {
         if self.periods.len() <= node.index() {
             self.periods.resize(node.index() + 1, Vec::new());
         }

@@ -78,7 +78,9 @@ impl AuditFixture {
 
     #[track_caller]
     fn wait_for_role(&mut self, node: NodeNo, master: bool) {
-        self.wait_until(|world| world.node(node).is_some_and(|server| server.bus.is_master() == master));
+        self.wait_until(|world| {
+            world.node(node).is_some_and(|server| server.bus.is_master() == master)
+        });
     }
 
     /// Sends a command to a node and waits for the reply.
@@ -427,7 +429,9 @@ fn old_writes_keep_only_their_values() {
 
 /// Starts migrating the slot to another master and moves one key.
 fn move_key(fixture: &mut AuditFixture, key: &str) {
-    let id = |fixture: &mut AuditFixture, node| fixture.send(node, "cluster myid").text().unwrap().to_owned();
+    let id = |fixture: &mut AuditFixture, node| {
+        fixture.send(node, "cluster myid").text().unwrap().to_owned()
+    };
     let (from, to) = (id(fixture, MASTER), id(fixture, OTHER));
     fixture.send(OTHER, &format!("cluster setslot 3300 importing {from}"));
     fixture.send(MASTER, &format!("cluster setslot 3300 migrating {to}"));

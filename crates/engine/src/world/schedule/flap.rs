@@ -2,7 +2,7 @@
 
 use crate::network::{NodeNo, Site};
 use crate::world::Fault;
-use crate::world::schedule::{ZeroIntervalError, NetworkBaseline, Schedule};
+use crate::world::schedule::{NetworkBaseline, Schedule, ZeroIntervalError};
 use sim_store::time::{Span, Time};
 
 /// Alternately partitions and heals the groups at intervals of `every`. The network is healed when
@@ -70,7 +70,8 @@ mod tests {
 
     #[test]
     fn final_heal_happens_at_end_of_duration() {
-        let baseline = NetworkBaseline { begin: Time(10), nodes: 3, cut: [(NodeNo(0), NodeNo(1))].into() };
+        let baseline =
+            NetworkBaseline { begin: Time(10), nodes: 3, cut: [(NodeNo(0), NodeNo(1))].into() };
         let schedule =
             flap(&baseline, &[vec![NodeNo(0)], vec![NodeNo(1)]], Span(4), Span(10)).unwrap();
         let changes = schedule.iter().map(|(at, fault)| (at.0, matches!(fault, Fault::Cut(_))));
@@ -92,7 +93,10 @@ mod tests {
     #[test]
     fn zero_interval_is_an_error() {
         let baseline = NetworkBaseline { begin: Time(0), nodes: 2, cut: Default::default() };
-        assert_eq!(flap(&baseline, &[vec![NodeNo(0)]], Span::ZERO, Span(1)), Err(ZeroIntervalError));
+        assert_eq!(
+            flap(&baseline, &[vec![NodeNo(0)]], Span::ZERO, Span(1)),
+            Err(ZeroIntervalError)
+        );
         let beyond = [vec![NodeNo(7)]];
         assert_eq!(
             flap(&baseline, &beyond, Span(1), Span(1)),

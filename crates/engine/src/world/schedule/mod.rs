@@ -6,16 +6,16 @@
 //! pattern lazily.
 
 mod flap;
+mod pattern;
 mod random;
 mod swizzle;
-mod pattern;
 
 use std::collections::{BTreeSet, VecDeque};
 
 pub use flap::{Flap, flap};
+pub use pattern::FaultPattern;
 pub use random::{RandomCuts, RandomPartitions};
 pub use swizzle::swizzle;
-pub use pattern::FaultPattern;
 
 use crate::network::graph::Paths;
 use crate::network::{NodeNo, Site};

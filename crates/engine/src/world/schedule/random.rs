@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::network::NodeNo;
 use crate::world::Fault;
-use crate::world::schedule::{ZeroIntervalError, NetworkBaseline, Schedule, NodePath};
+use crate::world::schedule::{NetworkBaseline, NodePath, Schedule, ZeroIntervalError};
 use sim_store::rng::SmallStream;
 use sim_store::time::{Span, Time};
 
@@ -151,7 +151,13 @@ impl PartitionState {
     /// Its side is a random proper subset of the nodes it does not block. It and the reachable
     /// members of that side then block every other node for a random duration, replacing any
     /// existing block.
-    fn start_partition(&mut self, now: Time, by: NodeNo, rng: &mut SmallStream, fresh: &mut Vec<NodePath>) {
+    fn start_partition(
+        &mut self,
+        now: Time,
+        by: NodeNo,
+        rng: &mut SmallStream,
+        fresh: &mut Vec<NodePath>,
+    ) {
         let others = (0..self.count).map(NodeNo).filter(|&other| other != by);
         let mut side: Vec<NodeNo> =
             others.filter(|&other| !self.blocked.contains_key(&(by, other))).collect();

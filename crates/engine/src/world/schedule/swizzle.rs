@@ -2,7 +2,7 @@
 //! order.
 
 use crate::network::NodeNo;
-use crate::world::schedule::{NetworkBaseline, Schedule, NodePath};
+use crate::world::schedule::{NetworkBaseline, NodePath, Schedule};
 use sim_store::rng::SmallStream;
 use sim_store::time::Span;
 

@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use crate::network::{NodeNo, Site};
-use crate::world::observe::{Observer, Record, Wants, RecordPayload};
-use crate::world::tests::harness::{LOCALHOST, Seen, WorldHarness, words};
 use crate::world::interception::Interception;
+use crate::world::observe::{Observer, Record, RecordPayload, Wants};
+use crate::world::tests::harness::{LOCALHOST, Seen, WorldHarness, words};
 use sim_node::wire::packet::MessageType;
 use sim_store::id::Ids;
 use sim_store::text::log::Level;
@@ -25,7 +25,9 @@ impl Observer for CauseRecorder {
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
         let what = match record.what {
             RecordPayload::Sent { packet, .. } => format!("sent {}", packet.current_epoch.0),
-            RecordPayload::Delivered { packet, .. } => format!("delivered {}", packet.current_epoch.0),
+            RecordPayload::Delivered { packet, .. } => {
+                format!("delivered {}", packet.current_epoch.0)
+            }
             RecordPayload::ClientDials { .. } => "dials".to_owned(),
             RecordPayload::ClientSends { args, .. } => format!("asks {}", text(args)),
             RecordPayload::Command { args, .. } => format!("reads {}", text(args)),
@@ -120,7 +122,11 @@ fn reply_is_cause_of_next_client_action() {
     assert!(harness.world.client_take(client).is_some());
     let reply_event = harness.world.reason();
     harness.run(Span::secs(1));
-    assert_eq!(harness.world.reason(), EventId::OUTSIDE, "the reason should reset when time advances");
+    assert_eq!(
+        harness.world.reason(),
+        EventId::OUTSIDE,
+        "the reason should reset when time advances"
+    );
     harness.world.react_to(reply_event);
     let next = harness.world.client_connect(LOCALHOST, 7001);
     harness.world.client_send(next, words("ping 2"));

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use crate::network::NodeNo;
-use crate::world::observe::{Observer, Record, Wants, RecordPayload};
+use crate::world::observe::{Observer, Record, RecordPayload, Wants};
 use crate::world::queue::EventId;
 use crate::world::tests::harness::{WorldHarness, setup};
 use sim_store::id::Ids;
@@ -65,9 +65,12 @@ fn same_seed_gives_same_run_with_or_without_observers() {
 #[test]
 fn delivery_is_caused_by_send() {
     let (_, notes) = play(1, true);
-    let sent = notes.iter().find(|note| note.2 == Some("sent")).expect("a packet should have been sent");
-    let delivered =
-        notes.iter().find(|note| note.2 == Some("delivered")).expect("a packet should have been delivered");
+    let sent =
+        notes.iter().find(|note| note.2 == Some("sent")).expect("a packet should have been sent");
+    let delivered = notes
+        .iter()
+        .find(|note| note.2 == Some("delivered"))
+        .expect("a packet should have been delivered");
     assert_eq!(delivered.1, sent.0);
     assert!(sent.1.0 > 0, "the send should be caused by a client command");
 }

@@ -1,9 +1,9 @@
 //! Tests for power failures, message interception, crash points and slow disks.
 
 use crate::network::{NodeNo, Site};
+use crate::world::interception::{Interception, MessageFilter, MessageMatch};
 use crate::world::points::{Armed, DeathKind, Point};
 use crate::world::tests::harness::{Seen, WorldHarness};
-use crate::world::interception::{MessageFilter, MessageMatch, Interception};
 use crate::world::{Fault, FaultError};
 use sim_node::wire::packet::MessageType;
 use sim_store::time::Span;
@@ -20,7 +20,11 @@ fn power_failure_is_invisible_to_peers() {
     assert_eq!(harness.seen(0), [Seen::Up]);
     harness.exec(0, "connect 17001");
     harness.run(Span::millis(500));
-    assert_eq!(harness.seen(0), [Seen::Up], "a powered-off machine should not even refuse the connect");
+    assert_eq!(
+        harness.seen(0),
+        [Seen::Up],
+        "a powered-off machine should not even refuse the connect"
+    );
 }
 
 #[test]
@@ -47,7 +51,11 @@ fn retransmission_detects_reboot() {
     harness.apply(|world| world.start(NodeNo(1)));
     assert_eq!(harness.seen(0), [Seen::Up]);
     harness.run(Span::secs(2));
-    assert_eq!(harness.seen(0), [Seen::Up, Seen::Reset], "the retransmission should trigger a reset");
+    assert_eq!(
+        harness.seen(0),
+        [Seen::Up, Seen::Reset],
+        "the retransmission should trigger a reset"
+    );
     assert_eq!(harness.seen(1), []);
 }
 
@@ -62,7 +70,11 @@ fn held_message_blocks_only_its_direction() {
     harness.run(Span::secs(3));
     assert_eq!(harness.seen(0), [Seen::Up, Seen::Packet(3)]);
     assert_eq!(harness.seen(1), [Seen::Accepted]);
-    assert_eq!(harness.world.release(NodeNo(1), NodeNo(0)), 0, "nothing should be held in the other direction");
+    assert_eq!(
+        harness.world.release(NodeNo(1), NodeNo(0)),
+        0,
+        "nothing should be held in the other direction"
+    );
     assert_eq!(harness.world.release(NodeNo(0), NodeNo(1)), 1);
     harness.exec(0, "send 4");
     assert_eq!(
@@ -104,7 +116,8 @@ fn crash_point_keeps_unsynced_write_unless_power_fails() {
     for (death, left) in [(DeathKind::Kill, "two"), (DeathKind::PowerOff, "one")] {
         let mut harness = WorldHarness::new(1);
         harness.exec(0, "save one fsync");
-        harness.apply(|world| world.arm(NodeNo(0), Armed { point: Point::BeforeFsync, blow: death }));
+        harness
+            .apply(|world| world.arm(NodeNo(0), Armed { point: Point::BeforeFsync, blow: death }));
         harness.send(0, "save two fsync");
         harness.run(Span::millis(5));
         assert!(harness.world.node(NodeNo(0)).is_none());
@@ -120,7 +133,10 @@ fn slow_fsync_blocks_process() {
     harness.apply(|world| world.slow_disk(NodeNo(0), Span::millis(300)));
     harness.send(0, "save one fsync");
     harness.run(Span::millis(290));
-    assert_eq!((harness.reply(0), harness.world.slow_disk_has_blocked(NodeNo(0))), (None, Some(true)));
+    assert_eq!(
+        (harness.reply(0), harness.world.slow_disk_has_blocked(NodeNo(0))),
+        (None, Some(true))
+    );
     harness.run(Span::millis(20));
     assert!(harness.reply(0).is_some());
 }

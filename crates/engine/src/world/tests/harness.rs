@@ -58,7 +58,10 @@ pub(super) struct ScriptedProgram {
 pub(super) const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 fn number(word: &[u8]) -> u64 {
-    std::str::from_utf8(word).ok().and_then(|text| text.parse().ok()).expect("argument should be a number")
+    std::str::from_utf8(word)
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .expect("argument should be a number")
 }
 
 fn send(out: &mut Outbox, link: LinkId, label: u64) {
@@ -97,7 +100,9 @@ impl ScriptedProgram {
             b"send" => send(out, require_link(self.opened), value(1)),
             b"back" => send(out, require_link(self.accepted), value(1)),
             b"close" => out.effects.push(Effect::Close(require_link(self.opened.take()))),
-            b"close-accepted" => out.effects.push(Effect::Close(require_link(self.accepted.take()))),
+            b"close-accepted" => {
+                out.effects.push(Effect::Close(require_link(self.accepted.take())))
+            }
             b"sleep" => out.effects.push(Effect::Sleep(Span::millis(value(1)))),
             b"load" => out.effects.push(Effect::LoadFor(Span::millis(value(1)))),
             b"read" => {
@@ -233,7 +238,8 @@ impl WorldHarness {
 
     fn of(setup: Setup, count: u32) -> WorldHarness {
         let mut harness = WorldHarness { world: World::new(setup), clients: Vec::new() };
-        (count..harness.world.node_count() as u32).for_each(|it| harness.world.make_remote(NodeNo(it)));
+        (count..harness.world.node_count() as u32)
+            .for_each(|it| harness.world.make_remote(NodeNo(it)));
         harness.world.collect_remote_events();
         (0..count).for_each(|node| harness.apply(|world| world.start(NodeNo(node))));
         harness.run(Span::millis(20));
@@ -249,7 +255,9 @@ impl WorldHarness {
     }
 
     pub(super) fn run(&mut self, span: Span) {
-        self.world.run_until(self.world.now() + span).expect("the event budget should be sufficient");
+        self.world
+            .run_until(self.world.now() + span)
+            .expect("the event budget should be sufficient");
     }
 
     /// Sends a command without waiting for the reply.
@@ -308,7 +316,11 @@ fn ticks_every_100_ms_plus_jitter() {
     let mut harness = WorldHarness::new(1);
     harness.run(Span::secs(10));
     let program = harness.program(0);
-    assert_eq!(program.ticks[0].0 - program.started.0, 3_000, "the first tick should be 1 ms after listening");
+    assert_eq!(
+        program.ticks[0].0 - program.started.0,
+        3_000,
+        "the first tick should be 1 ms after listening"
+    );
     for pair in program.ticks.windows(2) {
         assert!((100_300..=100_800).contains(&(pair[1].0 - pair[0].0)));
     }

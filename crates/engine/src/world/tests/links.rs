@@ -20,7 +20,11 @@ fn connect_to_closed_port_is_refused() {
     harness.exec(0, "connect 17001");
     assert_eq!(harness.seen(0), [Seen::Refused]);
     harness.exec(0, "connect 7000");
-    assert_eq!(harness.seen(0), [Seen::Refused, Seen::Refused], "the client port should refuse bus links");
+    assert_eq!(
+        harness.seen(0),
+        [Seen::Refused, Seen::Refused],
+        "the client port should refuse bus links"
+    );
 }
 
 #[test]
@@ -32,7 +36,10 @@ fn connect_succeeds_if_listener_starts_before_syn_arrives() {
         harness.world.set_delay(NodeNo(1), NodeNo(0), Span::millis(30));
         let dialled = harness.world.now();
         harness.exec(0, "connect 17001");
-        harness.world.run_until(dialled + Span::millis(starts_after)).expect("no event budget is set");
+        harness
+            .world
+            .run_until(dialled + Span::millis(starts_after))
+            .expect("no event budget is set");
         harness.apply(|world| world.start(NodeNo(1)));
         harness.run(Span::millis(100));
         assert_eq!(harness.seen(0), [seen]);
@@ -122,10 +129,16 @@ fn cut_path_delivers_buffered_data_after_heal_3_9() {
     harness.world.heal();
     harness.exec(0, "send 3");
     harness.run(Span::secs(1));
-    assert_eq!(harness.seen(1), [Seen::Accepted, Seen::Packet(1), Seen::Packet(2), Seen::Packet(3)]);
+    assert_eq!(
+        harness.seen(1),
+        [Seen::Accepted, Seen::Packet(1), Seen::Packet(2), Seen::Packet(3)]
+    );
     for label in 1..=3 {
         let after = harness.seen_after(1, Seen::Packet(label), sent).as_millis();
-        assert!((1_640..1_700).contains(&after), "expected the retransmission at about 1.6 s, got {after}");
+        assert!(
+            (1_640..1_700).contains(&after),
+            "expected the retransmission at about 1.6 s, got {after}"
+        );
     }
 }
 

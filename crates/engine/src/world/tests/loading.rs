@@ -17,11 +17,18 @@ fn loading_defers_input_and_cron_15_37() {
     harness.send(1, "send 5");
     harness.run(Span::millis(340));
     assert_eq!(harness.world.status(NodeNo(0)), ProcessStatus::Blocked);
-    assert!(!harness.seen(0).contains(&Seen::Packet(5)), "the packet should not be read during the load step");
+    assert!(
+        !harness.seen(0).contains(&Seen::Packet(5)),
+        "the packet should not be read during the load step"
+    );
     assert_eq!(harness.program(0).ticks.len(), ticks);
     harness.run(Span::millis(20));
     let seen = harness.seen(0);
-    assert_eq!(seen[seen.len() - 2..], [Seen::Packet(5), Seen::LoadStep], "queued input should precede the next load step");
+    assert_eq!(
+        seen[seen.len() - 2..],
+        [Seen::Packet(5), Seen::LoadStep],
+        "queued input should precede the next load step"
+    );
     assert!(harness.seen_after(0, Seen::LoadStep, since) >= Span::millis(350));
     assert_eq!(harness.reply(0), Some(ClientEvent::Reply(Reply::ok())));
     assert_eq!(harness.program(0).ticks.len(), ticks + 1, "the overdue cron should run once");
@@ -42,7 +49,10 @@ fn blocking_read_ignores_other_connections() {
     let seen = harness.seen(0);
     assert_eq!(seen[seen.len() - 2..], [Seen::Packet(6), Seen::Packet(5)]);
     harness.run(Span::secs(2));
-    assert!(!harness.seen(0).contains(&Seen::ReadTimeout), "the completed read should not time out");
+    assert!(
+        !harness.seen(0).contains(&Seen::ReadTimeout),
+        "the completed read should not time out"
+    );
 }
 
 #[test]

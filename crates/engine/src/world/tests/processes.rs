@@ -76,7 +76,11 @@ fn resumed_process_reads_queued_input_in_order() {
     harness.send(0, "connect 17001");
     harness.send(0, "send 2");
     harness.run(Span::secs(5));
-    assert_eq!(harness.seen(0), [Seen::Up, Seen::Up], "the kernel should accept while the process is paused");
+    assert_eq!(
+        harness.seen(0),
+        [Seen::Up, Seen::Up],
+        "the kernel should accept while the process is paused"
+    );
     assert_eq!(harness.seen(1), [Seen::Accepted]);
     harness.apply(|world| world.resume(NodeNo(1)));
     assert_eq!(
@@ -84,7 +88,11 @@ fn resumed_process_reads_queued_input_in_order() {
         [Seen::Accepted, Seen::Packet(1), Seen::Closed, Seen::Accepted, Seen::Packet(2)]
     );
     assert_eq!(harness.program(1).ticks.len(), ticks + 1, "missed ticks should collapse into one");
-    assert_eq!(harness.program(1).seen_before_tick, 1, "the overdue tick should run before queued input");
+    assert_eq!(
+        harness.program(1).seen_before_tick,
+        1,
+        "the overdue tick should run before queued input"
+    );
     harness.run(Span::millis(99));
     assert_eq!(harness.program(1).ticks.len(), ticks + 1);
 }

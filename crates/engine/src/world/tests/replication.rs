@@ -14,7 +14,10 @@ fn replication_link_uses_client_port() {
     harness.send(0, "tell 6");
     harness.send(0, "unfollow");
     harness.run(Span::millis(10));
-    assert_eq!(harness.seen(1), [Seen::ReplAccepted, Seen::ReplAck(5), Seen::ReplAck(6), Seen::Closed]);
+    assert_eq!(
+        harness.seen(1),
+        [Seen::ReplAccepted, Seen::ReplAck(5), Seen::ReplAck(6), Seen::Closed]
+    );
     assert_eq!(harness.seen(0), [Seen::ReplUp], "the closing side should get no further events");
 }
 

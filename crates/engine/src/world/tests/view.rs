@@ -94,7 +94,10 @@ fn agrees(world: &World, view: &View, no: NodeNo) -> bool {
     }
     assert_eq!(node_view.is_responsive(), world.status(no) != ProcessStatus::Paused);
     assert_eq!(node_view.name(), Some(table.node(bus.myself)));
-    assert_eq!((node_view.state_ok(), node_view.current_epoch()), (bus.state_ok, bus.current_epoch));
+    assert_eq!(
+        (node_view.state_ok(), node_view.current_epoch()),
+        (bus.state_ok, bus.current_epoch)
+    );
     assert_eq!(node_view.master_link(), running.program.replication.upstream.is_connected());
     let mut known = 0;
     for &ix in table.order() {
@@ -102,8 +105,16 @@ fn agrees(world: &World, view: &View, no: NodeNo) -> bool {
         let is_known = ix != bus.myself && !flags.any(Flags::HANDSHAKE);
         known += usize::from(is_known);
         assert_eq!(node_view.knows(name), is_known);
-        assert_eq!(node_view.suspects(name), flags.any(Flags::PFAIL), "{no:?} of {name:?}: {flags}");
-        assert_eq!(node_view.marks_failed(name), flags.any(Flags::FAIL), "{no:?} of {name:?}: {flags}");
+        assert_eq!(
+            node_view.suspects(name),
+            flags.any(Flags::PFAIL),
+            "{no:?} of {name:?}: {flags}"
+        );
+        assert_eq!(
+            node_view.marks_failed(name),
+            flags.any(Flags::FAIL),
+            "{no:?} of {name:?}: {flags}"
+        );
         assert_eq!(node_view.role_of(name), bus.role(ix));
         assert_eq!(node_view.config_epoch_of(name), table.peer(ix).config_epoch);
         let mut reporters: Vec<NodeIx> =
@@ -161,5 +172,8 @@ fn view_added_mid_run_catches_up() {
         let agreeing = (1..NODES).filter(|&no| agrees(world, &late.borrow(), NodeNo(no)));
         assert_eq!(agreeing.count(), NODES as usize - 1);
     }
-    assert!(agrees(&world, &first.borrow(), NodeNo(1)), "replayed notices should not change an existing view");
+    assert!(
+        agrees(&world, &first.borrow(), NodeNo(1)),
+        "replayed notices should not change an existing view"
+    );
 }

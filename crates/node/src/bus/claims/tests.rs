@@ -256,7 +256,11 @@ fn stale_replica_claim_only_triggers_update_5_6_5_5_6_7() {
     assert_eq!(lab.count(0, 4, MessageType::Update), 1);
     let ping = claim(&mut lab, 4, 7, share(1, 3).iter().map(Slot::number));
     lab.deliver(0, 4, &ping);
-    assert_eq!(lab.count(0, 4, MessageType::Update), 1, "a claim that matches the master's slots needs no UPDATE");
+    assert_eq!(
+        lab.count(0, 4, MessageType::Update),
+        1,
+        "a claim that matches the master's slots needs no UPDATE"
+    );
 }
 
 #[test]

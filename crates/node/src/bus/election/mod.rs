@@ -400,12 +400,20 @@ impl Bus {
 
     /// Records why the failover cannot proceed and logs it at a limited rate
     /// (`clusterLogCantFailover`, §8.3b).
-    fn cannot_fail_over(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx, reason: CantFailoverReason) {
+    fn cannot_fail_over(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        master: PeerIx,
+        reason: CantFailoverReason,
+    ) {
         let seconds = ctx.now.secs();
         let election = &mut self.election;
         let release = ctx.config.version.release();
-        let period =
-            if reason == CantFailoverReason::DataAge { DATA_AGE_LOG_PERIOD } else { CANT_FAILOVER_LOG_PERIOD };
+        let period = if reason == CantFailoverReason::DataAge {
+            DATA_AGE_LOG_PERIOD
+        } else {
+            CANT_FAILOVER_LOG_PERIOD
+        };
         let recent = seconds - election.obstacle_logged < period.get(release);
         let before = election.obstacle.replace(reason);
         if before != Some(reason) {
@@ -421,7 +429,8 @@ impl Bus {
         }
         self.election.obstacle_logged = seconds;
         self.log(ctx, BusLine::NoFailover { why: reason });
-        let is_about_votes = matches!(reason, CantFailoverReason::Expired | CantFailoverReason::WaitingVotes);
+        let is_about_votes =
+            matches!(reason, CantFailoverReason::Expired | CantFailoverReason::WaitingVotes);
         if is_about_votes && release.logs_node_names() {
             let (needed, votes) = (self.quorum(), self.election.vote_count());
             self.log(ctx, BusLine::VotesSoFar { needed, votes });
@@ -440,7 +449,9 @@ impl Bus {
                 let (epoch, votes, needed) = (election.epoch, election.vote_count(), self.quorum());
                 ctx.out.notice(Notice::ElectionExpired { epoch, votes, needed });
             }
-            CantFailoverReason::Expired | CantFailoverReason::WaitingDelay | CantFailoverReason::WaitingVotes => {}
+            CantFailoverReason::Expired
+            | CantFailoverReason::WaitingDelay
+            | CantFailoverReason::WaitingVotes => {}
         }
     }
 

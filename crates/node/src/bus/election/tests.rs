@@ -42,7 +42,9 @@ fn replica_of_failed_master_wins_election_8_2() {
     let won = at("Failover election won: I'm the new master.");
     let epoch = at("configEpoch set to 4 after successful failover");
     let ok = at("Cluster state changed: ok");
-    assert!(fail < scheduled && scheduled < requested && requested < won && won < epoch && epoch < ok);
+    assert!(
+        fail < scheduled && scheduled < requested && requested < won && won < epoch && epoch < ok
+    );
     let new = lab.peer(1, 3);
     assert!(lab.node(1).bus.table.flags(new).is_master());
     assert_eq!(lab.node(1).bus.table.peer(new).slot_count, 5_461);
@@ -252,7 +254,10 @@ fn no_failover_option_prevents_election_8_2_1() {
     assert!(starting_with(&log_since(&lab, 3, from), "Start of election").is_empty());
     assert_eq!(lab.node(3).bus.election.obstacle, None);
     let replica = lab.peer(1, 3);
-    assert!(lab.node(1).bus.table.flags(replica).any(Flags::NOFAILOVER), "peers should see the flag");
+    assert!(
+        lab.node(1).bus.table.flags(replica).any(Flags::NOFAILOVER),
+        "peers should see the flag"
+    );
 }
 
 #[test]
@@ -322,6 +327,9 @@ fn stale_votes_win_next_election_15_11() {
     lab.on_bus(3, Bus::failover_step);
     let lines = log_since(&lab, 3, from);
     assert!(lines[0].starts_with("Failover election won"), "{lines:#?}");
-    assert!(starting_with(&lines, "configEpoch set to").is_empty(), "the old epoch should be reused");
+    assert!(
+        starting_with(&lines, "configEpoch set to").is_empty(),
+        "the old epoch should be reused"
+    );
     assert!(lab.sent.iter().all(|sent| sent.packet.kind != MessageType::AuthRequest));
 }

@@ -85,7 +85,11 @@ fn pfail_becomes_fail_at_quorum_6_3() {
     assert!(flags.any(Flags::FAIL) && !flags.any(Flags::PFAIL));
     assert!(lab.logged(0, &format!("Marking node {} as failing (quorum reached).", id(4))));
     for other in 1..5 {
-        assert_eq!(lab.count(0, other, MessageType::Fail), 1, "FAIL should be broadcast to every node");
+        assert_eq!(
+            lab.count(0, other, MessageType::Fail),
+            1,
+            "FAIL should be broadcast to every node"
+        );
     }
     let text = format!("FAIL message received from {} about {}", id(0), id(4));
     assert!(lab.logged(3, &text));
@@ -221,7 +225,10 @@ fn fail_message_applies_immediately_5_10() {
     assert!(noticed.clone().any(|(_, notice)| matches!(notice, Notice::Fail { .. })));
     lab.clear_records();
     lab.deliver(0, 1, &fail);
-    assert!(lab.lines.iter().all(|line| line.level < Level::Notice), "a repeated FAIL should not be logged");
+    assert!(
+        lab.lines.iter().all(|line| line.level < Level::Notice),
+        "a repeated FAIL should not be logged"
+    );
 }
 
 #[test]
@@ -257,7 +264,10 @@ fn pong_clears_pfail_silently_5_6_3() {
     lab.clear_records();
     let pong = lab.message(2, MessageType::Pong);
     lab.deliver(0, 2, &pong);
-    assert!(lab.node(0).bus.table.flags(peer).any(Flags::PFAIL), "only a PONG on the outbound link should clear PFAIL");
+    assert!(
+        lab.node(0).bus.table.flags(peer).any(Flags::PFAIL),
+        "only a PONG on the outbound link should clear PFAIL"
+    );
     lab.deliver_as_reply(0, 2, &pong);
     assert!(!lab.node(0).bus.table.flags(peer).is_failing());
     assert!(lab.lines.iter().all(|line| line.level < Level::Verbose));
@@ -318,7 +328,10 @@ fn a_single_master_never_marks_its_replica_6_3_1() {
     lab.kill(1);
     lab.run(10_000);
     let peer = lab.peer(0, 1);
-    assert!(lab.node(0).bus.table.flags(peer).any(Flags::PFAIL), "the replica should stay in PFAIL");
+    assert!(
+        lab.node(0).bus.table.flags(peer).any(Flags::PFAIL),
+        "the replica should stay in PFAIL"
+    );
 }
 
 #[test]

@@ -143,12 +143,7 @@ impl Bus {
     }
 
     /// Handles MFSTART by pausing writes and sending the replication offset to the replica (§5.10).
-    pub(super) fn receive_mfstart(
-        &mut self,
-        ctx: &mut BusCtx<'_>,
-        link: LinkId,
-        from: PeerIx,
-    ) {
+    pub(super) fn receive_mfstart(&mut self, ctx: &mut BusCtx<'_>, link: LinkId, from: PeerIx) {
         if self.table.peer(from).replica_of() != Some(self.myself) {
             return;
         }

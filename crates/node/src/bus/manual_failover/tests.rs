@@ -105,7 +105,11 @@ fn only_a_replica_that_knows_its_master_can_fail_over_9_15() {
     );
     let master = lab.peer(4, 1);
     lab.node(4).bus.table.set_flags(master, Flags::PFAIL);
-    assert_eq!(fail_over(&mut lab, 4, FailoverMode::Force), Reply::ok(), "PFAIL should not block the command");
+    assert_eq!(
+        fail_over(&mut lab, 4, FailoverMode::Force),
+        Reply::ok(),
+        "PFAIL should not block the command"
+    );
     lab.node(4).bus.table.set_flags(master, Flags::FAIL);
     assert_eq!(
         error(fail_over(&mut lab, 4, FailoverMode::Agreed)),
@@ -145,7 +149,11 @@ fn takeover_skips_election_and_bumps_epoch_15_31() {
     lab.node(4).bus.table.peer_mut(me).config_epoch = Epoch(3);
     let from = lab.lines.len();
     fail_over(&mut lab, 4, FailoverMode::Takeover);
-    assert_eq!(lab.node(4).bus.table.peer(me).config_epoch, Epoch(3), "the highest epoch should not be bumped");
+    assert_eq!(
+        lab.node(4).bus.table.peer(me).config_epoch,
+        Epoch(3),
+        "the highest epoch should not be bumped"
+    );
     assert_eq!(log_since(&lab, 4, from), ["Taking over the master (user request)."]);
 }
 
@@ -160,7 +168,11 @@ fn a_replica_that_lags_waits_for_the_end_of_the_stream_8_5_6() {
     let from = lab.lines.len();
     lab.run(2_200);
     for node in [1, 4] {
-        assert_eq!(log_since(&lab, node, from), ["Manual failover timed out."], "both sides should time out after 5 s");
+        assert_eq!(
+            log_since(&lab, node, from),
+            ["Manual failover timed out."],
+            "both sides should time out after 5 s"
+        );
     }
     assert!(!lab.node(4).bus.manual_failover.in_progress());
 }
@@ -211,7 +223,10 @@ fn quick_second_failover_reuses_stale_votes_15_12() {
     lab.run(3_000);
     let text =
         format!("Configuration change detected. Reconfiguring myself as a replica of {}", id(1));
-    assert!(log_since(&lab, 4, from).contains(&text), "the real master's next packet should undo the failover");
+    assert!(
+        log_since(&lab, 4, from).contains(&text),
+        "the real master's next packet should undo the failover"
+    );
     let start = "Full resync from master: ";
     assert!(lab.lines[from..].iter().any(|l| l.node == 4 && l.text.starts_with(start)));
 }
@@ -355,7 +370,10 @@ fn timeout_is_logged_only_where_in_progress_8_5_9() {
     lab.run(5_200);
     let text = "Manual failover timed out.";
     assert!(log_since(&lab, 4, from).contains(&text.to_owned()));
-    assert!(!log_since(&lab, 1, from).contains(&text.to_owned()), "the master never received MFSTART");
+    assert!(
+        !log_since(&lab, 1, from).contains(&text.to_owned()),
+        "the master never received MFSTART"
+    );
 }
 
 #[test]

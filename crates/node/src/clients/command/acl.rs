@@ -11,7 +11,9 @@ use user::{AclUser, Forbidden};
 use crate::Node;
 use crate::clients::command::error::{CommandResult, integer, text};
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
-use crate::clients::command::{CommandCall, CommandError, Spec, CommandFlags, lookup, server, state};
+use crate::clients::command::{
+    CommandCall, CommandError, CommandFlags, Spec, lookup, server, state,
+};
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
@@ -46,7 +48,8 @@ impl AclUsers {
     /// Creates the default user. An empty password means that none is required.
     pub(crate) fn new(release: Release, password: &str) -> AclUsers {
         let users = BTreeMap::from([(DEFAULT.to_vec(), AclUser::default_user(release))]);
-        let mut all = AclUsers { users, is_unrestricted: true, log: AclLog::default(), passwords_made: 0 };
+        let mut all =
+            AclUsers { users, is_unrestricted: true, log: AclLog::default(), passwords_made: 0 };
         all.set_password(password);
         all
     }
@@ -60,7 +63,8 @@ impl AclUsers {
     }
 
     fn changed(&mut self) {
-        self.is_unrestricted = self.is_open() && self.users.len() == 1 && self.users[DEFAULT].is_unrestricted();
+        self.is_unrestricted =
+            self.is_open() && self.users.len() == 1 && self.users[DEFAULT].is_unrestricted();
     }
 
     /// Returns true if clients can connect without authenticating.

@@ -91,7 +91,8 @@ fn next_cron_batch(node: &mut Node) -> Vec<LinkId> {
     let mut clients: Vec<(u64, LinkId)> = node.clients.iter().map(number).collect();
     clients.sort_unstable();
     clients.reverse();
-    let count = MIN_CLIENTS_PER_TICK.max(clients.len() / node.config.hz.max(1) as usize).min(clients.len());
+    let count =
+        MIN_CLIENTS_PER_TICK.max(clients.len() / node.config.hz.max(1) as usize).min(clients.len());
     let last = node.clients.cron_cursor;
     let start = clients.iter().position(|(id, _)| *id < last).unwrap_or(0);
     clients.rotate_left(start);
@@ -148,7 +149,11 @@ mod tests {
         assert!(info.text().unwrap().contains("blocked_clients:2\r\n"));
         lab.replies.clear();
         send(&mut lab, CLIENT, "RPUSH {b}2 x y z");
-        assert_eq!(replies_to(&lab, CLIENT), [Reply::Int(3)], "RPUSH reports the length before any pop");
+        assert_eq!(
+            replies_to(&lab, CLIENT),
+            [Reply::Int(3)],
+            "RPUSH reports the length before any pop"
+        );
         assert_eq!(replies_to(&lab, FIRST), [pair("{b}2", "x")]);
         let pong = Reply::Status("PONG".to_owned());
         assert_eq!(replies_to(&lab, SECOND), [pair("{b}2", "z"), pong]);
@@ -203,7 +208,9 @@ mod tests {
         assert_eq!(replies_to(&lab, FIRST), [Reply::NilArray]);
         lab.replies.clear();
         send(&mut lab, FIRST, "CLIENT ID");
-        let [Reply::Int(number)] = replies_to(&lab, FIRST)[..] else { panic!("expected an integer reply") };
+        let [Reply::Int(number)] = replies_to(&lab, FIRST)[..] else {
+            panic!("expected an integer reply")
+        };
         lab.replies.clear();
         send(&mut lab, FIRST, "BLPOP {b} 0");
         assert_eq!(lab.ask(0, &format!("CLIENT UNBLOCK {number}")), Reply::Int(1));
@@ -254,7 +261,10 @@ mod tests {
         lab.ask(0, "CLUSTER DELSLOTS 1");
         lab.replies.clear();
         lab.run(1_100);
-        assert_eq!(replies_to(&lab, FIRST), [Reply::Error("CLUSTERDOWN The cluster is down".to_owned())]);
+        assert_eq!(
+            replies_to(&lab, FIRST),
+            [Reply::Error("CLUSTERDOWN The cluster is down".to_owned())]
+        );
     }
 
     #[test]
@@ -266,7 +276,8 @@ mod tests {
         }
         lab.ask(0, &format!("CLUSTER SETSLOT 3300 NODE {}", id(1)));
         lab.replies.clear();
-        let served = |lab: &Lab| clients.iter().filter(|it| !replies_to(lab, **it).is_empty()).count();
+        let served =
+            |lab: &Lab| clients.iter().filter(|it| !replies_to(lab, **it).is_empty()).count();
         lab.run(500);
         let half = served(&lab);
         assert!((20..=40).contains(&half), "{half}");

@@ -57,7 +57,8 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
         [_, _] => names().collect(),
         [_, _, keyword, _, value] if keyword.eq_ignore_ascii_case(b"filterby") => {
             if call.is(3, "pattern") {
-                let matches_pattern = |name: &&str| glob::matches_ignoring_case(value, name.as_bytes());
+                let matches_pattern =
+                    |name: &&str| glob::matches_ignoring_case(value, name.as_bytes());
                 names().filter(matches_pattern).collect()
             } else if call.is(3, "aclcat") {
                 names().filter(|name| has_category(call.release(), name, value)).collect()

@@ -111,7 +111,10 @@ struct KillFilter {
 impl KillFilter {
     fn read(call: &CommandCall<'_, '_>) -> Result<KillFilter, CommandError> {
         if let [_, _, address] = call.args {
-            return Ok(KillFilter { address: Some(text(address).into_owned()), ..KillFilter::default() });
+            return Ok(KillFilter {
+                address: Some(text(address).into_owned()),
+                ..KillFilter::default()
+            });
         }
         let mut filter = KillFilter { skip_me: true, ..KillFilter::default() };
         let options = &call.args[2..];

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use crate::clients::command::spec::{Action, Spec, CommandFlags, V6_2};
+use crate::clients::command::spec::{Action, CommandFlags, Spec, V6_2};
 use crate::clients::command::table::COMMANDS;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
@@ -127,7 +127,8 @@ pub fn is_query(args: &[Vec<u8>]) -> bool {
     let Some(spec) = spec_of(args) else { return true };
     let is_given =
         |word: &&str| args.get(1).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
-    spec.flags.any(CommandFlags::READONLY | CommandFlags::QUERY) || spec.queries.iter().any(is_given)
+    spec.flags.any(CommandFlags::READONLY | CommandFlags::QUERY)
+        || spec.queries.iter().any(is_given)
 }
 
 #[cfg(test)]
@@ -193,7 +194,11 @@ mod tests {
             groups.filter(|group| group.since.is_in(release)).map(|group| group.names.len()).sum()
         };
         assert_eq!(count(Release::Redis(7, 0, 15)), 126);
-        assert_eq!(count(Release::Valkey(8, 1, 8)), 137 - 4, "excluding the four COMMANDLOG subcommands");
+        assert_eq!(
+            count(Release::Valkey(8, 1, 8)),
+            137 - 4,
+            "excluding the four COMMANDLOG subcommands"
+        );
     }
 
     #[test]
@@ -204,7 +209,8 @@ mod tests {
         {
             assert!(is_query_text(question), "{question}");
         }
-        for command in ["set a 1", "config set port 1", "cluster forget x", "publish a b", "client"] {
+        for command in ["set a 1", "config set port 1", "cluster forget x", "publish a b", "client"]
+        {
             assert!(!is_query_text(command), "{command}");
         }
     }
@@ -215,7 +221,11 @@ mod tests {
             .iter()
             .filter(|spec| spec.flags.any(CommandFlags::QUERY) || !spec.queries.is_empty())
         {
-            assert!(!spec.flags.any(CommandFlags::WRITE | CommandFlags::MAY_REPLICATE), "{}", spec.name);
+            assert!(
+                !spec.flags.any(CommandFlags::WRITE | CommandFlags::MAY_REPLICATE),
+                "{}",
+                spec.name
+            );
         }
     }
 }

@@ -4,7 +4,7 @@
 //! that expand a number into data, such as SETBIT, reserve their memory themselves.
 
 use crate::Node;
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Spec, CommandFlags};
+use crate::clients::command::{CommandCall, CommandError, CommandFlags, CommandOutcome, Spec};
 use crate::effect::memory::{MemoryExceeded, MemoryLedger};
 use sim_store::keys::footprint::Footprint;
 use sim_store::keys::value::Value;
@@ -115,7 +115,9 @@ impl CommandCall<'_, '_> {
             let file =
                 self.node.server.storage.file.as_ref().map_or(0, |file| file.keys.footprint());
             self.node.reserve_memory(self.ctx, self.node.keys.footprint().saturating_sub(file))?;
-        } else if spec.flags.any(CommandFlags::PUBSUB) && matches!(spec.name, "publish" | "spublish") {
+        } else if spec.flags.any(CommandFlags::PUBSUB)
+            && matches!(spec.name, "publish" | "spublish")
+        {
             let copies =
                 self.node.clients.subscriptions.audience(&args[1]) + self.node.bus.table.len();
             bytes = bytes.saturating_mul(1 + copies as u64);

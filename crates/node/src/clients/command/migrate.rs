@@ -66,7 +66,9 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let payload = call.arg(3);
     let value = call.decode(|limit| rdb::restore_within(payload, limit))?;
     let value = value.map_err(|unreadable| match unreadable {
-        RestoreError::Footer => CommandError::fixed("ERR DUMP payload version or checksum are wrong"),
+        RestoreError::Footer => {
+            CommandError::fixed("ERR DUMP payload version or checksum are wrong")
+        }
         RestoreError::Value => CommandError::fixed("ERR Bad data format"),
     })?;
     let base = if options.absolute { Millis(0) } else { call.now() };

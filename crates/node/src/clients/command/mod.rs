@@ -14,12 +14,12 @@ mod cluster;
 mod connection;
 mod db;
 mod debug;
-mod memory_demand;
 mod diagnostics;
 mod flush;
 mod function;
 mod help;
 mod lookup;
+mod memory_demand;
 pub(crate) mod migrate;
 mod monitor;
 mod outcome;
@@ -46,12 +46,12 @@ pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};
 pub(crate) use error::{BAD_PASSWORD, CommandError, NOT_AUTHENTICATED};
 pub(crate) use lookup::{baseline, known};
-pub use lookup::{is_later_and_not_modelled, is_modelled, later, names, is_query, spec_of};
+pub use lookup::{is_later_and_not_modelled, is_modelled, is_query, later, names, spec_of};
 pub use migrate::call_done;
 pub(crate) use outcome::{CommandOutcome, ControlResult};
 pub(crate) use script::ScriptCache;
 pub(crate) use shard_channels::is_shard_channel_command as is_about_shard_channels;
-pub(crate) use spec::{Spec, CommandFlags};
+pub(crate) use spec::{CommandFlags, Spec};
 
 use std::sync::Arc;
 
@@ -139,8 +139,8 @@ fn dispatch(
     };
     let mut flags = ClientFlags::default();
     if let Some(state) = node.clients.get_mut(client) {
-        let lists_subcommand =
-            spec.flags.any(CommandFlags::LISTS_SUBCOMMAND) && SUBCOMMANDS_ARE_COMMANDS.is_in(release);
+        let lists_subcommand = spec.flags.any(CommandFlags::LISTS_SUBCOMMAND)
+            && SUBCOMMANDS_ARE_COMMANDS.is_in(release);
         let subcommand = lists_subcommand.then(|| spec.subcommand(args, release)).flatten();
         state.registration.last_command = subcommand.unwrap_or(spec.name);
         flags = state.flags();

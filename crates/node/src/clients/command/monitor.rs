@@ -2,7 +2,9 @@
 
 use crate::Node;
 use crate::clients::command::error::CommandResult;
-use crate::clients::command::{CommandCall, CommandError, Spec, CommandFlags, client_address, state};
+use crate::clients::command::{
+    CommandCall, CommandError, CommandFlags, Spec, client_address, state,
+};
 use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::text::quoted;

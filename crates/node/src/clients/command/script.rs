@@ -148,9 +148,8 @@ fn unknown(release: Release) -> CommandError {
 /// Checks that a script fits into the script cache, and that its syntax is valid.
 fn compile(call: &mut CommandCall<'_, '_>, text: &[u8]) -> Result<(), CommandError> {
     call.reserve(text.footprint())?;
-    let compile_error = |error| {
-        CommandError::err(format_args!("Error compiling script (new function): {error}"))
-    };
+    let compile_error =
+        |error| CommandError::err(format_args!("Error compiling script (new function): {error}"));
     check(shebang::strip(text, call.release())).map_err(compile_error)
 }
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use crate::Node;
 use crate::clients::command::error::{CommandResult, text};
-use crate::clients::command::{CommandCall, Spec, CommandFlags, client_list};
+use crate::clients::command::{CommandCall, CommandFlags, Spec, client_list};
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::time::{Span, Wall};

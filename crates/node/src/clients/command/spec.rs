@@ -149,7 +149,7 @@ pub struct Spec {
     pub(crate) categories: &'static [&'static str],
     pub(crate) action: Action,
     pub(super) subcommands: &'static [Subcommands],
-    /// The subcommands that count as [queries](Traits::QUERY).
+    /// The subcommands that count as [queries](CommandFlags::QUERY).
     pub(super) queries: &'static [&'static str],
 }
 

@@ -45,7 +45,9 @@ fn master(call: &CommandCall<'_, '_>) -> Result<Endpoint, CommandError> {
     let (host, port) = (text(call.arg(1)), integer(call.arg(2))?);
     match (host.parse(), u16::try_from(port)) {
         (Ok(ip), Ok(port)) => Ok(Endpoint { ip: Some(ip), port, cport: 0, pport: 0 }),
-        _ => Err(CommandError::err(format_args!("invalid address '{host}:{port}': expected an IP address and a port"))),
+        _ => Err(CommandError::err(format_args!(
+            "invalid address '{host}:{port}': expected an IP address and a port"
+        ))),
     }
 }
 
@@ -151,7 +153,8 @@ mod tests {
         assert_eq!(lab.ask(1, "SET b 3"), Reply::Error(refusal.to_owned()));
         assert_eq!(lab.ask(1, "REPLICAOF NO ONE"), Reply::ok());
         assert_eq!(lab.ask(1, "SET b 3"), Reply::ok());
-        let is_promotion = |line: &crate::lab::LabLogLine| line.text.starts_with("MASTER MODE enabled");
+        let is_promotion =
+            |line: &crate::lab::LabLogLine| line.text.starts_with("MASTER MODE enabled");
         assert!(lab.lines.iter().any(is_promotion));
     }
 
@@ -159,7 +162,8 @@ mod tests {
     fn hostnames_and_failover_are_rejected() {
         let mut lab = standalone(1);
         for (host, port) in [("localhost", "7000"), ("127.0.0.1", "70000")] {
-            let refusal = format!("ERR invalid address '{host}:{port}': expected an IP address and a port");
+            let refusal =
+                format!("ERR invalid address '{host}:{port}': expected an IP address and a port");
             let words = format!("REPLICAOF {host} {port}");
             assert_eq!(lab.ask(0, &words), Reply::Error(refusal));
         }

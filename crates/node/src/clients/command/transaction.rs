@@ -7,7 +7,7 @@ use crate::Node;
 use crate::clients::client::Transaction;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, CommandFlags, call, lookup,
+    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, call, lookup,
     propagate, state,
 };
 use crate::effect::{Ctx, LinkId};

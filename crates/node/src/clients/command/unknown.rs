@@ -106,7 +106,10 @@ mod tests {
                 format!("{begins} 'frob', with args beginning with: 'a' 'b' ")
             );
         }
-        assert_eq!(error_for("frob", REDIS_7), format!("{begins} 'frob', with args beginning with: "));
+        assert_eq!(
+            error_for("frob", REDIS_7),
+            format!("{begins} 'frob', with args beginning with: ")
+        );
         assert_eq!(error_for("frob", REDIS_8), format!("{begins} 'frob'"));
         assert_eq!(error_for("WAITAOF 1 0 0", REDIS_8), "ERR 'waitaof' is not modelled here");
         assert!(error_for("WAITAOF 1 0 0", OLD).starts_with("ERR unknown command `WAITAOF`"));

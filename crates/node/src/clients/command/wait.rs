@@ -3,9 +3,11 @@
 use crate::Node;
 use crate::clients::client::{Acknowledgements, Block, Pause};
 use crate::clients::command::outcome::{CommandOutcome, conclude};
-use crate::clients::command::{CommandCall, CommandError, ControlResult, CommandFlags, process, state};
+use crate::clients::command::{
+    CommandCall, CommandError, CommandFlags, ControlResult, process, state,
+};
 use crate::effect::{Ctx, LinkId};
-use sim_store::commands::blocking::{ListPop, StreamReadRequest, SortedSetPop, deadline_in_millis};
+use sim_store::commands::blocking::{ListPop, SortedSetPop, StreamReadRequest, deadline_in_millis};
 use sim_store::resp3::Reply;
 use sim_store::time::Millis;
 

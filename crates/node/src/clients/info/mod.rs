@@ -292,7 +292,9 @@ mod tests {
 
     /// Returns the value of an INFO field.
     fn info(lab: &mut Lab, node: usize, name: &str) -> String {
-        let Reply::Bulk(text) = lab.ask(node, "INFO everything") else { panic!("expected a bulk string") };
+        let Reply::Bulk(text) = lab.ask(node, "INFO everything") else {
+            panic!("expected a bulk string")
+        };
         let text = String::from_utf8(text).unwrap();
         let mut values = text.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         values.next().unwrap_or_default().to_owned()

@@ -95,7 +95,11 @@ mod tests {
             ("DEL b", "DEL b"),
         ] {
             let write = |words: &str| Write::new(args(words.split(' ')), None);
-            assert_eq!(bytes_in_file(&write(command), now), write(written).wire_bytes(), "{command}");
+            assert_eq!(
+                bytes_in_file(&write(command), now),
+                write(written).wire_bytes(),
+                "{command}"
+            );
         }
     }
 

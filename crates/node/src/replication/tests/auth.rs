@@ -3,7 +3,7 @@
 use crate::config::Config;
 use crate::lab::{Lab, endpoint};
 use crate::process::Disk;
-use crate::replication::tests::{masked, log_since};
+use crate::replication::tests::{log_since, masked};
 
 /// Syncs a replica that has `masterauth` set to `password` with a master whose password is
 /// `sesame`. Returns the replica's log lines and whether it connected.

@@ -6,7 +6,7 @@ use crate::replication::upstream::{HandshakeStep, Upstream};
 use crate::wire::replication::ReplMessage;
 use sim_store::rules::Version;
 
-use super::{masked, log_since};
+use super::{log_since, masked};
 
 /// Drops the link at handshake step `awaits`, and returns the replica's log lines and resulting
 /// state.

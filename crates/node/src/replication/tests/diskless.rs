@@ -5,7 +5,7 @@ use crate::replication::downstream::ReplicaStage;
 use sim_store::resp::Reply;
 use sim_store::text::log::Level;
 
-use super::{masked, offsets, log_since, write};
+use super::{log_since, masked, offsets, write};
 
 /// Returns three masters, of which node 0 has 5 MB of data and diskless sync enabled.
 fn streaming(delay: &str) -> Lab {

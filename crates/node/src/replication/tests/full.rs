@@ -8,7 +8,7 @@ use crate::replication::downstream::ReplicaStage;
 use sim_store::resp::{Reply, args};
 use sim_store::text::log::Role;
 
-use super::{converged, masked, offsets, log_since, write};
+use super::{converged, log_since, masked, offsets, write};
 
 #[test]
 fn new_replica_tries_psync_and_gets_full_resync_15_28() {
@@ -131,7 +131,10 @@ fn killed_save_makes_replica_retry_a9() {
     let mut lab = saving();
     let from = lab.lines.len();
     lab.ask(0, "FLUSHALL");
-    assert!(!lab.logged(0, "Background saving terminated by signal 10"), "the child should not be reaped yet");
+    assert!(
+        !lab.logged(0, "Background saving terminated by signal 10"),
+        "the child should not be reaped yet"
+    );
     assert!(lab.node(0).server.storage.is_saving());
     lab.run(300);
     let lines = masked(&log_since(&lab, 0, from));

@@ -1,10 +1,10 @@
 //! Tests for replication between a few nodes.
 
+mod auth;
 mod cut;
 mod diskless;
 mod full;
 mod pause;
-mod auth;
 
 use crate::Node;
 use crate::bus::manual_failover::FailoverMode;
@@ -67,7 +67,11 @@ fn write_is_preceded_by_select_and_advances_offset_a3() {
     let set = "*3\r\n$3\r\nSET\r\n$3\r\nkey\r\n$5\r\nHello\r\n".len() as u64;
     assert_eq!(offsets(&mut lab, &[0, 3]), [23 + set, 23 + set]);
     write(&mut lab, 0, "SET key Hello");
-    assert_eq!(offsets(&mut lab, &[0, 3]), [23 + 2 * set, 23 + 2 * set], "SELECT should be sent only once");
+    assert_eq!(
+        offsets(&mut lab, &[0, 3]),
+        [23 + 2 * set, 23 + 2 * set],
+        "SELECT should be sent only once"
+    );
     assert_eq!(lab.node(3).replication.processed_offset(), 23 + 2 * set);
 }
 
@@ -156,8 +160,14 @@ fn diverged_old_master_needs_full_resync_15_26() {
     lab.run(8_000);
     let limit = "M Partial resynchronization not accepted: Requested offset for second ID was 15, \
                  but I can reply up to 1";
-    assert!(log_since(&lab, 3, from).iter().any(|line| line == limit), "{:#?}", log_since(&lab, 3, from));
-    assert!(log_since(&lab, 0, from).iter().any(|line| line.starts_with("S Full resync from master")));
+    assert!(
+        log_since(&lab, 3, from).iter().any(|line| line == limit),
+        "{:#?}",
+        log_since(&lab, 3, from)
+    );
+    assert!(
+        log_since(&lab, 0, from).iter().any(|line| line.starts_with("S Full resync from master"))
+    );
 }
 
 #[test]
@@ -187,7 +197,9 @@ fn silent_master_times_out_after_60_s_a4() {
     let text = "MASTER timeout: no data nor PING received...";
     let waited = lab.run_until_logged(80_000, 3, text);
     assert!((56_000..=63_000).contains(&waited), "{waited}");
-    assert!(log_since(&lab, 3, from).contains(&"S Reconnecting to MASTER 10.0.0.1:7000".to_owned()));
+    assert!(
+        log_since(&lab, 3, from).contains(&"S Reconnecting to MASTER 10.0.0.1:7000".to_owned())
+    );
     lab.run_until_logged(70_000, 3, "Timeout connecting to the MASTER...");
     let text = "S Reconnecting to MASTER 10.0.0.1:7000 after failure";
     assert!(log_since(&lab, 3, from).contains(&text.to_owned()));
@@ -213,7 +225,11 @@ fn disconnected_replica_refuses_psync_a8() {
     let text = "Master is currently unable to PSYNC but should be in the future: -NOMASTERLINK \
                 Can't SYNC while not connected with my master";
     assert!(lab.logged(4, text));
-    assert_eq!(lab.node(4).replication.upstream, Upstream::Waiting, "the replica should retry in a second");
+    assert_eq!(
+        lab.node(4).replication.upstream,
+        Upstream::Waiting,
+        "the replica should retry in a second"
+    );
     assert_eq!(lab.node(3).replication.master, Some(master));
 }
 
@@ -284,7 +300,10 @@ fn old_link_is_logged_with_master_role_13_1() {
         ]
     );
     let text = "S Trying a partial resynchronization (request ID:1).";
-    assert!(lines.contains(&text.to_owned()), "PSYNC should use the old master's position: {lines:#?}");
+    assert!(
+        lines.contains(&text.to_owned()),
+        "PSYNC should use the old master's position: {lines:#?}"
+    );
 }
 
 #[test]
@@ -323,13 +342,19 @@ fn info_has_its_fields_in_order_a2() {
 #[test]
 fn role_shows_link_state_a1() {
     let mut lab = converged();
-    let Reply::Array(role) = lab.node(3).role_reply().into_resp2() else { panic!("expected an array") };
+    let Reply::Array(role) = lab.node(3).role_reply().into_resp2() else {
+        panic!("expected an array")
+    };
     assert_eq!(role[0], Reply::bulk("slave"));
     assert_eq!(role[3..], [Reply::bulk("connected"), Reply::Int(0)]);
     lab.kill(0);
-    let Reply::Array(role) = lab.node(3).role_reply().into_resp2() else { panic!("expected an array") };
+    let Reply::Array(role) = lab.node(3).role_reply().into_resp2() else {
+        panic!("expected an array")
+    };
     assert_eq!(role[3..], [Reply::bulk("connect"), Reply::Int(-1)]);
-    let Reply::Array(role) = lab.node(1).role_reply().into_resp2() else { panic!("expected an array") };
+    let Reply::Array(role) = lab.node(1).role_reply().into_resp2() else {
+        panic!("expected an array")
+    };
     assert_eq!(role[0], Reply::bulk("master"));
 }
 
@@ -412,9 +437,15 @@ fn replication_links_can_be_killed_by_their_type_a10() {
         lab.run(100);
         assert_ne!(lab.node(3).replication.upstream.link(), Some(link), "{kind}");
         assert!(
-            log_since(&lab, 3, from).iter().any(|line| line.ends_with("Connection with master lost."))
+            log_since(&lab, 3, from)
+                .iter()
+                .any(|line| line.ends_with("Connection with master lost."))
         );
-        assert_eq!(lab.node(0).replication.replicas.len(), 1, "the replica should have reconnected");
+        assert_eq!(
+            lab.node(0).replication.replicas.len(),
+            1,
+            "the replica should have reconnected"
+        );
     }
     assert_eq!(lab.ask(0, "CLIENT KILL TYPE master"), Reply::Int(0), "a master has no master link");
     assert_eq!(lab.ask(0, "CLIENT KILL TYPE replica ID 99"), Reply::Int(0));

@@ -1,7 +1,7 @@
 //! Tests for the effect of a client pause on replication links (§8.5.3), as observed on Redis
 //! 6.2.3.
 
-use super::{converged, masked, offsets, log_since};
+use super::{converged, log_since, masked, offsets};
 use crate::bus::manual_failover::FailoverMode;
 use crate::effect::Input;
 use crate::lab::{CLIENT, Lab, endpoint};
@@ -11,7 +11,9 @@ use sim_store::resp::{Reply, args};
 
 /// Returns the value of one `INFO` field.
 fn info(lab: &mut Lab, node: usize, name: &str) -> String {
-    let Reply::Bulk(text) = lab.ask(node, "INFO everything") else { panic!("expected a bulk string") };
+    let Reply::Bulk(text) = lab.ask(node, "INFO everything") else {
+        panic!("expected a bulk string")
+    };
     let text = String::from_utf8(text).unwrap();
     let mut values = text.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
     values.next().unwrap_or_default().to_owned()
@@ -19,7 +21,9 @@ fn info(lab: &mut Lab, node: usize, name: &str) -> String {
 
 /// Returns the flags and last command of the master's entry in a replica's `CLIENT LIST`.
 fn master_seen(lab: &mut Lab, node: usize) -> (String, String) {
-    let Reply::Bulk(text) = lab.ask(node, "CLIENT LIST TYPE master") else { panic!("expected a bulk string") };
+    let Reply::Bulk(text) = lab.ask(node, "CLIENT LIST TYPE master") else {
+        panic!("expected a bulk string")
+    };
     let text = String::from_utf8(text).unwrap();
     let word = |name| text.split(' ').find_map(|word| word.strip_prefix(name)).unwrap_or_default();
     (word("flags=").to_owned(), word("cmd=").to_owned())
@@ -109,7 +113,11 @@ fn link_loss_during_pause_discards_cached_master_8_5_3b() {
     lab.ask(0, "SET {b}2 v");
     let (from, offset) = (lab.lines.len(), offsets(&mut lab, &[3]));
     lab.kill(0);
-    assert_eq!(lab.node(3).replication.processed_offset(), 0, "the offset used for ranking should be 0");
+    assert_eq!(
+        lab.node(3).replication.processed_offset(),
+        0,
+        "the offset used for ranking should be 0"
+    );
     assert_eq!(info(&mut lab, 3, "slave_repl_offset"), "1");
     assert_eq!(offsets(&mut lab, &[3]), offset);
     assert_eq!(
@@ -143,7 +151,10 @@ fn pause_all_delays_replica_handshake_8_5_3() {
         let upstream = &lab.node(4).replication.upstream;
         assert_eq!(matches!(upstream, Upstream::Handshake { .. }), waits, "{how}: {upstream:?}");
         assert_eq!(upstream.is_connected(), !waits);
-        assert!(lab.node(3).replication.upstream.is_connected(), "connected replicas should be exempt");
+        assert!(
+            lab.node(3).replication.upstream.is_connected(),
+            "connected replicas should be exempt"
+        );
         lab.run(2_500);
         assert!(lab.node(4).replication.upstream.is_connected());
     }
@@ -191,7 +202,11 @@ fn paused_old_master_keeps_expired_keys_8_5_4() {
     lab.ask(0, "SET {b}1 v PX 900");
     lab.on_bus(3, |bus, ctx| bus.start_manual_failover(ctx, FailoverMode::Agreed, ""));
     lab.run(5_000);
-    assert_eq!([0, 3].map(|node| lab.node(node).keys.len()), [1, 0], "the DEL should be blocked by the pause");
+    assert_eq!(
+        [0, 3].map(|node| lab.node(node).keys.len()),
+        [1, 0],
+        "the DEL should be blocked by the pause"
+    );
     lab.ask(0, "READONLY");
     assert_eq!(lab.ask(0, "GET {b}1"), Reply::Nil);
     lab.run(5_500);

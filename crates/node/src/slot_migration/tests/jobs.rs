@@ -103,7 +103,11 @@ fn writes_during_a_job_are_not_lost() {
         assert!(lab.ask(0, words).error().is_none(), "{words}");
     }
     for node in [1, 4] {
-        assert_eq!(lab.ask(node, "DBSIZE"), Reply::Int(0), "importing keys should be hidden from clients");
+        assert_eq!(
+            lab.ask(node, "DBSIZE"),
+            Reply::Int(0),
+            "importing keys should be hidden from clients"
+        );
         assert_eq!(lab.ask(node, "KEYS *"), Reply::Array(Vec::new()));
     }
     lab.run(1_500);

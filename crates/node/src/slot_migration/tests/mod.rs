@@ -38,7 +38,8 @@ fn listed(lab: &mut Lab, node: usize, command: &str, name: &str) -> Vec<String> 
 
 fn field(migration: &Reply, name: &str) -> String {
     let Reply::Array(fields) = migration else { panic!("{migration:?}") };
-    let at = fields.iter().position(|field| field.text() == Some(name)).expect("the field should exist");
+    let at =
+        fields.iter().position(|field| field.text() == Some(name)).expect("the field should exist");
     match &fields[at + 1] {
         Reply::Int(number) => number.to_string(),
         value => value.text().expect("the value should be a string").to_owned(),

@@ -101,7 +101,11 @@ fn writes_during_an_import_are_not_lost() {
     }
     assert_eq!(lab.ask(1, "GET {b}1").error(), Some("MOVED 3300 10.0.0.1:7000"));
     for node in [1, 4] {
-        assert_eq!(lab.ask(node, "DBSIZE"), Reply::Int(0), "importing keys should be hidden from clients");
+        assert_eq!(
+            lab.ask(node, "DBSIZE"),
+            Reply::Int(0),
+            "importing keys should be hidden from clients"
+        );
         assert_eq!(lab.ask(node, "KEYS *"), Reply::Array(Vec::new()));
     }
     lab.run(1_500);
@@ -167,7 +171,13 @@ fn source_unpauses_if_handoff_times_out() {
     let mut lab = slow();
     lab.run(200);
     lab.cut.extend([(0, 1), (1, 0)]);
-    let main = lab.node(0).slot_migration.task.as_ref().and_then(|task| task.main).expect("the task should have a link");
+    let main = lab
+        .node(0)
+        .slot_migration
+        .task
+        .as_ref()
+        .and_then(|task| task.main)
+        .expect("the task should have a link");
     lab.act(0, |node, ctx| node.destination_applied(ctx, main, 0));
     lab.clear_records();
     lab.run(9_900);

@@ -117,7 +117,8 @@ fn row(
     let (all, unit) = (results.distribution(at), results.measures[at].unit());
     write!(out, "{name:width$}")?;
     for (_, per_cent) in STATISTICS {
-        let text = all.percentile(per_cent).map_or_else(|| "-".to_owned(), |it| format_value(it, unit));
+        let text =
+            all.percentile(per_cent).map_or_else(|| "-".to_owned(), |it| format_value(it, unit));
         write!(out, " {text:>9}")?;
     }
     match (all.count(), results.runs.len()) {

@@ -3,7 +3,7 @@
 use anstyle::{AnsiColor, Style};
 
 use crate::report::width::Width;
-use crate::story::timeline::{Activity, Cell, Line, Shard, NodeSymbol, Timeline};
+use crate::story::timeline::{Activity, Cell, Line, NodeSymbol, Shard, Timeline};
 use sim_engine::network::NodeNo;
 
 /// The maximum number of nodes that get their own column.

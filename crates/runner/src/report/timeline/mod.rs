@@ -76,7 +76,9 @@ impl TimelineReport<'_> {
         }
         write!(out, "{}", legend(width, &columns, &lines))?;
         let workloads = self.story.workloads.iter();
-        workloads.map(workload_summary).try_for_each(|text| write!(out, "{}", width.paragraph(&text)))
+        workloads
+            .map(workload_summary)
+            .try_for_each(|text| write!(out, "{}", width.paragraph(&text)))
     }
 
     /// Returns the text above the table: title, availability summary and time origin.
@@ -157,7 +159,8 @@ impl TimelineReport<'_> {
     ) -> io::Result<()> {
         let zero = self.timeline.zero;
         let until = (line.until.since(line.at) >= Span::millis(10)).then_some(line.until);
-        let until = until.map_or(String::new(), |until| format!(" (last at {})", seconds(until, zero)));
+        let until =
+            until.map_or(String::new(), |until| format!(" (last at {})", seconds(until, zero)));
         let text = Visible(&format!("{}{until}", line.text)).to_string();
         let room = width.minus(TIME + total_width(columns) + SHARE);
         for (at, part) in room.lines(&text).into_iter().enumerate() {
@@ -209,7 +212,8 @@ fn legend(width: Width, columns: &[TimelineColumn], lines: &[&Line]) -> String {
     if let Some(column) = columns.iter().find(|column| column.is_shared()) {
         let role = if column.is_replica { "replicas" } else { "masters" };
         let (title, others) = (&column.title, column.nodes.len());
-        let text = format!("{title} the {others} other {role}; \"2 ?\" means that two of them show ?");
+        let text =
+            format!("{title} the {others} other {role}; \"2 ?\" means that two of them show ?");
         legend += &width.paragraph(&text);
     }
     if legend.is_empty() { legend } else { format!("\n{legend}") }
@@ -219,7 +223,8 @@ fn legend(width: Width, columns: &[TimelineColumn], lines: &[&Line]) -> String {
 fn workload_summary(clients: &workload::Summary) -> String {
     let refused: u64 = clients.refused.values().sum();
     let longest = clients.outages.iter().map(|outage| outage.to.since(outage.from)).max();
-    let silence = longest.map_or(String::new(), |it| format!(" Longest write outage: {}.", duration(it)));
+    let silence =
+        longest.map_or(String::new(), |it| format!(" Longest write outage: {}.", duration(it)));
     format!(
         "Workload \"{}\": {} writes acknowledged, {} lost, {} refused.{silence}",
         Visible(&clients.name),

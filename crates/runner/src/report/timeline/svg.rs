@@ -7,8 +7,8 @@ use std::io::{self, Write};
 use crate::report::timeline::{TimelineReport, seconds};
 use crate::report::width::Width;
 use crate::report::xml::Escaped;
-use crate::story::playback::{PeerHealth, ElectionProgress, Playback, ShardService};
 use crate::story::narration::{Names, the_slots};
+use crate::story::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
 use crate::story::timeline::Shard;
 use crate::story::{Moment, moments};
 use sim_engine::network::NodeNo;
@@ -257,7 +257,10 @@ fn node_state(playback: &Playback<'_>, node: NodeNo, names: &Names) -> LaneState
     let role = if playback.node(node).role() == NodeRole::Master { "master" } else { "replica" };
     let failure_flags = playback.unhealthy_peers(node);
     let Some(&worst) = failure_flags.values().max() else { return (Fill::OK, role.to_owned(), "") };
-    let peers = failure_flags.iter().filter(|(_, failure_flag)| **failure_flag == worst).map(|(peer, _)| *peer);
+    let peers = failure_flags
+        .iter()
+        .filter(|(_, failure_flag)| **failure_flag == worst)
+        .map(|(peer, _)| *peer);
     let peers = names.list(&peers.collect::<Vec<_>>());
     match worst {
         PeerHealth::Silent => (Fill::SILENT, format!("{role}, no pong from {peers}"), role),

@@ -157,7 +157,11 @@ impl StepClient {
                     net.send(client, args(["ASKING"]).into());
                 }
                 net.send(client, call.command.clone().into());
-                if asking { StepClientStage::Asking(client) } else { StepClientStage::Waiting(client) }
+                if asking {
+                    StepClientStage::Asking(client)
+                } else {
+                    StepClientStage::Waiting(client)
+                }
             }
         };
     }

@@ -6,8 +6,8 @@ use crate::runner::record::{Channel, Job, RecordEvent};
 use sim_engine::admin::ExitCode;
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
-use sim_scenario::shell::{FilterOutput, Filter};
-use sim_scenario::step::{Command, ShownFile, CliRunMode, ProcessAction, RedisCli};
+use sim_scenario::shell::{Filter, FilterOutput};
+use sim_scenario::step::{CliRunMode, Command, ProcessAction, RedisCli, ShownFile};
 
 impl dyn Backend<'_> + '_ {
     pub(super) fn command(&mut self, command: &Command, text: &str) -> RunResult {
@@ -65,7 +65,8 @@ impl dyn Backend<'_> + '_ {
             let message = format!("cat: {}: No such file or directory\n", document.path);
             self.print(Channel::Stderr, &message)?;
         }
-        let first = FilterOutput { output: text.unwrap_or_default().into_bytes(), code: ExitCode(0) };
+        let first =
+            FilterOutput { output: text.unwrap_or_default().into_bytes(), code: ExitCode(0) };
         let ended = run_pipeline(&document.filters, first);
         self.print(Channel::Stdout, &String::from_utf8_lossy(&ended.output))
     }

@@ -101,7 +101,9 @@ impl<'a> WatchedCondition<'a> {
     ) -> bool {
         let fails = |node: NodeNo| {
             view.is_up(node)
-                && view.state_ok(node).map_or_else(|| view.is_unresponsive(node), |ok| !holds(node, ok))
+                && view
+                    .state_ok(node)
+                    .map_or_else(|| view.is_unresponsive(node), |ok| !holds(node, ok))
         };
         if fails(self.last_failed) {
             return false;
@@ -151,7 +153,9 @@ impl<'a> WatchedCondition<'a> {
             Condition::State(node, State::Ok) if reports_fail(node) => {
                 reason(*node)?.hint(self.plan, view)
             }
-            Condition::Sees(node, subject, PeerStatus::Pfail | PeerStatus::Fail) if node == subject => {
+            Condition::Sees(node, subject, PeerStatus::Pfail | PeerStatus::Fail)
+                if node == subject =>
+            {
                 let name = self.plan.name(*node);
                 Some(format!(
                     "a node never flags itself; `{name} is fail` checks only the other nodes"
@@ -199,7 +203,12 @@ fn parts<'c>(
     of_nodes.map(|(_, part)| part).chain(others)
 }
 
-fn sees<V: ClusterView + ?Sized>(view: &V, node: NodeNo, subject: NodeNo, status: PeerStatus) -> bool {
+fn sees<V: ClusterView + ?Sized>(
+    view: &V,
+    node: NodeNo,
+    subject: NodeNo,
+    status: PeerStatus,
+) -> bool {
     if view.state_ok(node).is_none() {
         return false;
     }

@@ -6,7 +6,7 @@ use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
-use sim_engine::world::schedule::{Flap, FaultPattern, swizzle};
+use sim_engine::world::schedule::{FaultPattern, Flap, swizzle};
 use sim_scenario::step::Pattern;
 use sim_store::rng::Purpose;
 use sim_store::time::Time;
@@ -42,7 +42,9 @@ impl dyn Backend<'_> + '_ {
             _ => true,
         };
         Some(match faults {
-            [Fault::Partition(groups)] if self.network_state().between(groups).is_empty() => CUTS_NOTHING,
+            [Fault::Partition(groups)] if self.network_state().between(groups).is_empty() => {
+                CUTS_NOTHING
+            }
             [Fault::Cut(ways)] if ways.iter().all(is_cut) => CUTS_NOTHING,
             [Fault::Heal] if !paths.impaired().any(|(.., path)| path.cut) => {
                 ("this step has no effect", "nothing is cut")
@@ -64,7 +66,11 @@ impl dyn Backend<'_> + '_ {
         let (group_of, schedule_opt, end) = match pattern {
             Pattern::Flap { groups, every, lasts } => {
                 let flap = Flap::new(&network, groups, *every, *lasts);
-                (network.group_of(groups), flap.ok().map(FaultPattern::from), network.begin + *lasts)
+                (
+                    network.group_of(groups),
+                    flap.ok().map(FaultPattern::from),
+                    network.begin + *lasts,
+                )
             }
             Pattern::Swizzle { nodes, every } => {
                 let one_by_one: Vec<_> = nodes.iter().map(|&node| vec![node]).collect();

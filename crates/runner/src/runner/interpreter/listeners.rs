@@ -33,7 +33,11 @@ impl dyn Backend<'_> + '_ {
     }
 
     /// Executes `wait until listeners heard TEXT`.
-    pub(super) fn wait_for_message(&mut self, text: &str, within: Option<Span>) -> RunResult<Already> {
+    pub(super) fn wait_for_message(
+        &mut self,
+        text: &str,
+        within: Option<Span>,
+    ) -> RunResult<Already> {
         let (begin, deadline) = self.begin_wait(within);
         let mut missing = None;
         let outcome = self.advance_until(deadline, &mut |run| {

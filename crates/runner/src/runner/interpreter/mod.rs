@@ -4,17 +4,17 @@
 //! interpreter reaches nodes only through a [`Backend`], so a scenario means the same in the
 //! simulator and on real servers.
 
-mod replies;
 mod backend;
 mod client;
 mod commands;
 mod conditions;
 mod faults;
-mod queries;
 mod listeners;
 mod names;
 mod processes;
+mod queries;
 pub(crate) mod reasons;
+mod replies;
 mod timers;
 mod view;
 mod waits;
@@ -28,13 +28,13 @@ use std::collections::BTreeMap;
 pub use backend::{Backend, ScriptEvent};
 pub use commands::run_pipeline;
 pub(crate) use conditions::{WatchedCondition, status_word};
-pub use queries::InquiryResult;
 pub use names::resolve;
+pub use queries::InquiryResult;
 pub use reasons::Observed;
 pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
 pub use waits::WaitGoal;
 
-use crate::runner::record::{Ending, StepDuration, RecordEvent};
+use crate::runner::record::{Ending, RecordEvent, StepDuration};
 use crate::runner::{Halt, RunResult};
 use listeners::Subscriber;
 use sim_engine::network::NodeNo;
@@ -183,7 +183,10 @@ impl dyn Backend<'_> + '_ {
         match outcome {
             Err(Halt::Failed(Ending::Impossible, why)) if !self.plan().strict => {
                 let already = Some(format!("skipped: {}", why.label));
-                self.emit(RecordEvent::Step(text.to_owned(), StepDuration { time: Span::ZERO, already }))
+                self.emit(RecordEvent::Step(
+                    text.to_owned(),
+                    StepDuration { time: Span::ZERO, already },
+                ))
             }
             other => other,
         }
@@ -218,7 +221,10 @@ impl dyn Backend<'_> + '_ {
             Step::Note(text) => return self.emit(RecordEvent::Note(text.clone())),
             Step::Ask => {
                 let Some(lesson) = &self.plan().lesson else { return Ok(()) };
-                return lesson.predict.lines().try_for_each(|line| self.emit(RecordEvent::Note(line)));
+                return lesson
+                    .predict
+                    .lines()
+                    .try_for_each(|line| self.emit(RecordEvent::Note(line)));
             }
             Step::Expect(condition) => return self.expect(condition, text),
             Step::ExpectReply(inquiry) => return self.expect_reply(inquiry, text),

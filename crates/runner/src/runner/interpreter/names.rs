@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use crate::runner::RunResult;
 use crate::runner::interpreter::conditions::number;
 use crate::runner::interpreter::{Backend, ClusterView};
-use crate::runner::record::{StepDuration, RecordEvent};
+use crate::runner::record::{RecordEvent, StepDuration};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{self, Command, Context, Entry, LetValue, Selector, Step};
-use sim_scenario::template::{self, PlaceholderValue, BoundValue, TemplatePiece};
+use sim_scenario::template::{self, BoundValue, PlaceholderValue, TemplatePiece};
 use sim_scenario::words::Line;
 use sim_store::id::NodeId;
 
@@ -109,9 +109,8 @@ pub fn resolve(
             && value(&format!("{node}.port")).is_some()
             && value(braces).is_none()
         {
-            let label = format!(
-                "the node has no ID now; save it earlier with `let old = {{{braces}}}`"
-            );
+            let label =
+                format!("the node has no ID now; save it earlier with `let old = {{{braces}}}`");
             return Err(Diagnostic::new(
                 format!("`{{{braces}}}` has no value"),
                 planned.span.clone(),

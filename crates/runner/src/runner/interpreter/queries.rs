@@ -1,14 +1,14 @@
 //! Steps that send commands and check their replies.
 
-use crate::runner::interpreter::replies::{self, Unmet};
 use crate::runner::interpreter::client::{NoReply, StepClient};
+use crate::runner::interpreter::replies::{self, Unmet};
 use crate::runner::interpreter::{Already, Backend, Observed, status_word};
 use crate::runner::record::RecordEvent;
 use crate::runner::{Halt, RunResult};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::ProcessStatus;
-use sim_scenario::inquiry::{QueryTarget, ClientQuery};
+use sim_scenario::inquiry::{ClientQuery, QueryTarget};
 use sim_store::resp::{Args, Reply, args};
 use sim_store::time::{Span, Time};
 

@@ -143,7 +143,9 @@ pub(crate) fn listed(names: &[String]) -> String {
 /// Returns a hint on how long failure detection takes.
 pub(crate) fn detection_hint(view: &dyn ClusterView, node: NodeNo) -> Option<String> {
     let timeout = human(view.node_timeout(node)?);
-    Some(format!("a node flags a peer as PFAIL only after cluster-node-timeout, which is {timeout}"))
+    Some(format!(
+        "a node flags a peer as PFAIL only after cluster-node-timeout, which is {timeout}"
+    ))
 }
 
 /// Describes a node failure or partition that no node has detected yet, if there is one.
@@ -173,7 +175,11 @@ pub(crate) fn undetected(plan: &Plan, view: &dyn ClusterView) -> Option<String> 
 }
 
 /// Explains why nodes that were sent CLUSTER MEET cannot connect to each other.
-pub(crate) fn why_not_connected(plan: &Plan, view: &dyn ClusterView, nodes: &[NodeNo]) -> Option<String> {
+pub(crate) fn why_not_connected(
+    plan: &Plan,
+    view: &dyn ClusterView,
+    nodes: &[NodeNo],
+) -> Option<String> {
     if let Some(node) = nodes.iter().find(|&&node| !view.is_up(node)) {
         return Some(format!("{} is not running", plan.name(*node)));
     }

@@ -78,7 +78,9 @@ fn compare(test: &ReplyCheck, texts: &[(&str, String)]) -> Result<(), String> {
     for (at, (_, text)) in texts.iter().enumerate() {
         let equal = texts[..at].iter().position(|(_, other)| other == text);
         match (test, equal) {
-            (ReplyCheck::Same, None) if at > 0 => return Err(format!("{}; {}", describe(0), describe(at))),
+            (ReplyCheck::Same, None) if at > 0 => {
+                return Err(format!("{}; {}", describe(0), describe(at)));
+            }
             (ReplyCheck::Different, Some(first)) => {
                 return Err(format!("{}; {}", describe(first), describe(at)));
             }

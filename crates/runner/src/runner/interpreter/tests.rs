@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use sim_engine::workload::{Summary, Transport};
-use sim_engine::world::schedule::{NetworkBaseline, FaultPattern};
+use sim_engine::world::schedule::{FaultPattern, NetworkBaseline};
 use sim_engine::world::{Fault, ProcessStatus};
 use sim_scenario::files::NodeFile;
 use sim_scenario::inquiry::ClientQuery;

@@ -8,7 +8,7 @@ use std::mem::replace;
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{Backend, ScriptEvent, ScriptState};
-use crate::runner::record::{StepDuration, RecordEvent};
+use crate::runner::record::{RecordEvent, StepDuration};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::world::interception::Interception;
@@ -197,7 +197,10 @@ impl dyn Backend<'_> + '_ {
             _ => None,
         });
         self.notify(ScriptEvent::Undone(&held.collect::<Vec<_>>()))?;
-        self.emit_from_timer(RecordEvent::Step(format!("{}: over", step.text), StepDuration::default()))
+        self.emit_from_timer(RecordEvent::Step(
+            format!("{}: over", step.text),
+            StepDuration::default(),
+        ))
     }
 
     /// Fails if a step with `after` has not run by the end of the script. A pending `for` is

@@ -3,7 +3,7 @@
 use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
 use crate::runner::record::{self, RecordEvent};
-use sim_scenario::step::{WorkloadOperand, WorkloadAssertion};
+use sim_scenario::step::{WorkloadAssertion, WorkloadOperand};
 
 impl dyn Backend<'_> + '_ {
     /// Executes `stop workload NAME`.

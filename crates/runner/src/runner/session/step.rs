@@ -6,9 +6,9 @@
 
 use std::ops::ControlFlow;
 
-use crate::runner::record::{Ending, Record, Silence, Sink, RecordEvent};
+use crate::runner::record::{Ending, Record, RecordEvent, Silence, Sink};
 use crate::runner::session::{
-    Actor, DoneStep, LiveSession, StepError, StepResult, DEFAULT_LIMIT, is_context,
+    Actor, DEFAULT_LIMIT, DoneStep, LiveSession, StepError, StepResult, is_context,
 };
 use crate::runner::{Halt, Options, Pacer, RunResult, Suspended, query};
 use sim_engine::stage::Stage;
@@ -116,7 +116,9 @@ impl LiveSession<'_> {
         let plan = self.plan_of(&line)?;
         let mut step = plan.steps.last().cloned().ok_or_else(|| StepError::invalid("no step"))?;
         if step.at.is_some() {
-            return Err(StepError::invalid("steps in a session run immediately; remove the `at` time"));
+            return Err(StepError::invalid(
+                "steps in a session run immediately; remove the `at` time",
+            ));
         }
         if let Step::WaitUntil(_, limit @ None)
         | Step::WaitReply(_, limit @ None)

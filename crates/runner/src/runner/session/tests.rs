@@ -1,6 +1,5 @@
 //! Tests of sessions and their replay.
 
-
 use std::ops::ControlFlow;
 use std::sync::Arc;
 

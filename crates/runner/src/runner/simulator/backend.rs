@@ -189,10 +189,10 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn describe_background(&self) -> Observed {
-        self.terminals
-            .background
-            .as_ref()
-            .map_or_else(|| "no redis-cli is running in the background".into(), |it| self.awaited_by(it))
+        self.terminals.background.as_ref().map_or_else(
+            || "no redis-cli is running in the background".into(),
+            |it| self.awaited_by(it),
+        )
     }
 
     fn end_background(&mut self) -> RunResult {

@@ -132,9 +132,10 @@ impl Runner<'_> {
 
     fn check_faults_had_effect(&self, faults: &[ActiveNetworkFault]) -> RunResult {
         match faults.iter().find(|fault| !fault.has_hit(&self.stage.world)) {
-            Some(idle) if self.plan.strict => {
-                self.fail_without_effect(&idle.span, "nothing was sent on these paths while the fault was active")
-            }
+            Some(idle) if self.plan.strict => self.fail_without_effect(
+                &idle.span,
+                "nothing was sent on these paths while the fault was active",
+            ),
             _ => Ok(()),
         }
     }

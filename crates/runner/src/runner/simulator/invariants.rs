@@ -7,7 +7,7 @@ use crate::runner::interpreter::Backend;
 use crate::runner::record::{Ending, RecordEvent};
 use crate::runner::simulator::Runner;
 use crate::runner::{Halt, Options, RunResult};
-use sim_engine::invariants::{Violation, Invariant, InvariantChecker};
+use sim_engine::invariants::{Invariant, InvariantChecker, Violation};
 use sim_engine::world::World;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -16,7 +16,11 @@ use sim_scenario::units::human;
 use sim_store::time::Span;
 
 /// Creates an invariant checker if the options or an `expect invariants` step require one.
-pub(crate) fn judge(plan: &Plan, options: &Options, world: &World) -> Option<Rc<RefCell<InvariantChecker>>> {
+pub(crate) fn judge(
+    plan: &Plan,
+    options: &Options,
+    world: &World,
+) -> Option<Rc<RefCell<InvariantChecker>>> {
     let checks_invariants = |step: &PlannedStep| matches!(step.step, Step::ExpectInvariants(_));
     let is_enabled = options.judged || plan.steps.iter().any(checks_invariants);
     is_enabled.then(|| Rc::new(RefCell::new(InvariantChecker::new(world))))
@@ -29,9 +33,13 @@ impl Runner<'_> {
             None => self.emit(RecordEvent::Met(text.to_owned())),
             Some(violation) => {
                 let message = format!("invariant `{}` was violated", violation.invariant);
+                let diagnostic = Diagnostic::new(
+                    message,
+                    self.script.span.clone(),
+                    describe_violation(&violation, self.plan),
+                );
                 let diagnostic =
-                    Diagnostic::new(message, self.script.span.clone(), describe_violation(&violation, self.plan));
-                let diagnostic = diagnostic.hint(format!("invariant: {}", violation.invariant.description()));
+                    diagnostic.hint(format!("invariant: {}", violation.invariant.description()));
                 Err(Halt::Failed(Ending::Unexpected, diagnostic))
             }
         }

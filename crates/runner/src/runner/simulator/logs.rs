@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use crate::runner::record::LogLine;
 use sim_engine::network::NodeNo;
-use sim_engine::world::{Observer, Record, Wants, RecordPayload};
+use sim_engine::world::{Observer, Record, RecordPayload, Wants};
 use sim_scenario::files::NodeFile;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{Command, Step};

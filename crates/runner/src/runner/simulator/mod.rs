@@ -1,7 +1,7 @@
 //! The simulator as a [`Backend`] of the interpreter.
 
-pub(super) mod query;
 mod backend;
+mod early_exit;
 mod faults;
 mod invariants;
 mod logs;
@@ -9,9 +9,9 @@ mod machines;
 mod memory;
 mod notes;
 mod output;
-mod redis_cli;
-mod early_exit;
 mod pending_faults;
+pub(super) mod query;
+mod redis_cli;
 mod time;
 pub(super) mod view;
 
@@ -22,13 +22,13 @@ use std::rc::Rc;
 pub(crate) use invariants::describe_violation;
 
 use crate::runner::interpreter::{Backend, ScriptState};
-use crate::runner::record::{Sink, Summary, RecordEvent};
+use crate::runner::record::{RecordEvent, Sink, Summary};
 use crate::runner::{Finished, Halt, LiveLogs, Options, Pacer, RunResult, setup};
+use early_exit::EarlyEnd;
 use faults::TrackedFaults;
 use logs::{LogStore, SharedLogStore};
 use notes::RecentChanges;
 use redis_cli::BackgroundTerminals;
-use early_exit::EarlyEnd;
 use sim_engine::invariants::{InvariantChecker, Report};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;

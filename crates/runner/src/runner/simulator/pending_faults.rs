@@ -5,7 +5,7 @@ use crate::runner::RunResult;
 use crate::runner::simulator::Runner;
 use sim_engine::network::NodeNo;
 use sim_engine::world::disk::DurationModel;
-use sim_engine::world::interception::{MessageFilter, Interception};
+use sim_engine::world::interception::{Interception, MessageFilter};
 use sim_engine::world::{Fault, World};
 use sim_scenario::source::ByteSpan;
 use sim_scenario::units::human;
@@ -41,15 +41,16 @@ impl PendingEffect {
     fn missing_effect(self, since: Time, world: &World) -> Option<String> {
         match self {
             PendingEffect::Message(filter) => match world.interception(filter)? {
-                Interception::Lose(left) => Some(format!("{left} of these messages were never sent")),
+                Interception::Lose(left) => {
+                    Some(format!("{left} of these messages were never sent"))
+                }
                 Interception::Hold => Some("no such message was sent".to_owned()),
             },
             PendingEffect::Point(node) => {
                 world.armed(node).map(|_| "the node never reached this point".to_owned())
             }
-            PendingEffect::Pause(_) => {
-                (since == world.now()).then(|| "no time passed while the node was paused".to_owned())
-            }
+            PendingEffect::Pause(_) => (since == world.now())
+                .then(|| "no time passed while the node was paused".to_owned()),
             PendingEffect::Sync(node) => {
                 let waited = world.slow_disk_has_blocked(node)?;
                 (!waited).then(|| "the node never synced to disk during the fault".to_owned())
@@ -100,10 +101,13 @@ impl Runner<'_> {
     /// Ends a `hold` whose duration has expired. Later messages are delivered normally.
     pub(crate) fn stop_holding(&mut self, filters: &[MessageFilter]) -> RunResult {
         let world = &self.stage.world;
-        let is_over = |filter: &MessageFilter| !matches!(world.interception(*filter), Some(Interception::Lose(_)));
+        let is_over = |filter: &MessageFilter| {
+            !matches!(world.interception(*filter), Some(Interception::Lose(_)))
+        };
         let over: Vec<MessageFilter> = filters.iter().copied().filter(is_over).collect();
-        let outcome = self
-            .check_pending_faults(|what| matches!(what, PendingEffect::Message(filter) if over.contains(&filter)));
+        let outcome = self.check_pending_faults(
+            |what| matches!(what, PendingEffect::Message(filter) if over.contains(&filter)),
+        );
         over.into_iter().for_each(|filter| self.stage.world.remove_interception(filter));
         outcome
     }
@@ -137,7 +141,10 @@ impl Runner<'_> {
 
     /// Stops tracking the selected faults, and fails if one had no effect. If a step targets
     /// several nodes or paths, an effect on any of them is enough.
-    pub(super) fn check_pending_faults(&mut self, which: impl Fn(PendingEffect) -> bool) -> RunResult {
+    pub(super) fn check_pending_faults(
+        &mut self,
+        which: impl Fn(PendingEffect) -> bool,
+    ) -> RunResult {
         let (over, still) = self.faults.waiting.drain(..).partition(|waiting| which(waiting.what));
         self.faults.waiting = still;
         let over: Vec<PendingFault> = over;

@@ -6,7 +6,7 @@
 
 use std::net::SocketAddr;
 
-use crate::runner::interpreter::{Backend, Observed, run_pipeline, reasons, status_word};
+use crate::runner::interpreter::{Backend, Observed, reasons, run_pipeline, status_word};
 use crate::runner::record::{Channel, Ending, Job, Record, RecordEvent};
 use crate::runner::simulator::Runner;
 use crate::runner::simulator::view::WorldView;
@@ -14,12 +14,12 @@ use crate::runner::{Halt, RunResult};
 use sim_engine::admin::tools::{
     BlockedOn, Invocation, SentRequest, Status, TextSource, ToolNo, resolve,
 };
-use sim_engine::admin::{Address, ExitCode, Shell, CliRunError, initial_addresses};
+use sim_engine::admin::{Address, CliRunError, ExitCode, Shell, initial_addresses};
 use sim_engine::network::Site;
 use sim_engine::stage::{NEVER, Stage};
 use sim_engine::world::ProcessStatus;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::shell::{FilterOutput, Filter};
+use sim_scenario::shell::{Filter, FilterOutput};
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{CliRunMode, RedisCli, TypedLine};
 
@@ -92,7 +92,9 @@ impl Runner<'_> {
         let (dies_after, site) = match cli.manner {
             CliRunMode::Aborted(requests) => (Some(requests), Site::Clients),
             CliRunMode::Beside(node) => (None, Site::Beside(node)),
-            CliRunMode::Whole | CliRunMode::Background | CliRunMode::Direct(_) => (None, Site::Clients),
+            CliRunMode::Whole | CliRunMode::Background | CliRunMode::Direct(_) => {
+                (None, Site::Clients)
+            }
         };
         let stdout_is_terminal = cli.filters.is_empty();
         let shell = Shell { stdin_is_terminal: true, stdout_is_terminal, ..Shell::default() };
@@ -139,7 +141,9 @@ impl Runner<'_> {
         loop {
             self.show(terminal)?;
             match self.stage.tools.status(tool) {
-                Status::Running if cli.manner == CliRunMode::Background && typed.peek().is_none() => {
+                Status::Running
+                    if cli.manner == CliRunMode::Background && typed.peek().is_none() =>
+                {
                     return Ok(None);
                 }
                 Status::Running => {
@@ -342,7 +346,12 @@ impl Runner<'_> {
 
     /// Adds what redis-cli was waiting for to a time-limit error. `last` is the last line typed
     /// into an interactive session.
-    fn explain_time_limit(&self, halt: Halt, terminal: &Terminal, last: Option<&TypedLine>) -> Halt {
+    fn explain_time_limit(
+        &self,
+        halt: Halt,
+        terminal: &Terminal,
+        last: Option<&TypedLine>,
+    ) -> Halt {
         let is_requested = self.script.stops_on_request();
         let (Halt::TimeUp, false) = (&halt, is_requested) else { return halt };
         let mut diagnostic = self.script.limit_reached(self.plan);
@@ -372,7 +381,10 @@ impl Runner<'_> {
         };
         match self.stage.tools.blocked_on(terminal.tool) {
             Some(BlockedOn::Join) => {
-                let nodes = initial_addresses(&terminal.words).iter().filter_map(server).collect::<Vec<_>>();
+                let nodes = initial_addresses(&terminal.words)
+                    .iter()
+                    .filter_map(server)
+                    .collect::<Vec<_>>();
                 let waits = "redis-cli is still waiting for the nodes to join";
                 match reasons::why_not_connected(self.plan, &WorldView(&self.stage.world), &nodes) {
                     None => waits.into(),
@@ -401,13 +413,17 @@ impl Runner<'_> {
             None => "it printed nothing".to_owned(),
         };
         let diagnostic = Diagnostic::new(message, line.span.clone(), label).maybe_hint(hint);
-        Halt::Failed(Ending::Impossible, diagnostic.see(self.script.span.clone(), "typed into this command"))
+        Halt::Failed(
+            Ending::Impossible,
+            diagnostic.see(self.script.span.clone(), "typed into this command"),
+        )
     }
 }
 
 fn unanswered(terminal: &Terminal, question: &str) -> Halt {
     let label = format!("it prompts with `{}`", question.trim_end());
-    let diagnostic = Diagnostic::new("redis-cli is waiting for input", terminal.span.clone(), label);
+    let diagnostic =
+        Diagnostic::new("redis-cli is waiting for input", terminal.span.clone(), label);
     let hint = "add a step such as \"> yes\" after this one";
     Halt::Failed(Ending::Impossible, diagnostic.hint(hint))
 }

@@ -152,8 +152,9 @@ impl Runner<'_> {
 
     /// Returns the condition that every running node has marked all `absent` nodes as FAIL.
     fn all_see_fail(&self, absent: &[NodeNo]) -> Condition {
-        let sees =
-            |node| absent.iter().map(move |&down| (node, Condition::Sees(node, down, PeerStatus::Fail)));
+        let sees = |node| {
+            absent.iter().map(move |&down| (node, Condition::Sees(node, down, PeerStatus::Fail)))
+        };
         Condition::Every(self.plan.roster.members().flat_map(sees).collect())
     }
 

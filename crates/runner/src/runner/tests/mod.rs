@@ -5,7 +5,7 @@ mod written;
 use std::ops::ControlFlow;
 
 use super::{Options, run};
-use crate::runner::record::{Ending, Record, Sink, Summary, RecordEvent};
+use crate::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
 use sim_scenario::load;
 
 /// A sink that collects step annotations and program output.

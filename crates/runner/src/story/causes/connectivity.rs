@@ -20,7 +20,8 @@ impl Tracer<'_> {
     /// fault that explains it fully, and falls back to the latest one that delays messages.
     pub(super) fn cause_of_timeout(&self, node: NodeNo, about: NodeNo, since: Time) -> Vec<usize> {
         let memory = &self.facts;
-        let down = memory.last(Fact::Gone(about)).filter(|_| !self.view.node(about).is_responsive());
+        let down =
+            memory.last(Fact::Gone(about)).filter(|_| !self.view.node(about).is_responsive());
         let paths = [(node, about), (about, node)];
         let cuts = paths.into_iter().filter_map(|(from, to)| self.cut(from, to, since));
         let mut enough: Vec<usize> = down.into_iter().chain(cuts).collect();
@@ -29,14 +30,20 @@ impl Tracer<'_> {
             enough.retain(|&at| self.story.turns[at].at == first);
             return enough;
         }
-        let astray = memory.each_of([Fact::StaleAddress(node, about), Fact::StaleAddress(about, node)]);
+        let astray =
+            memory.each_of([Fact::StaleAddress(node, about), Fact::StaleAddress(about, node)]);
         if !astray.is_empty() {
             return astray;
         }
         // If either node was stalled or down, the reply was not sent or not processed.
         memory.latest_of([node, about].into_iter().flat_map(|member| {
             let other = if member == node { about } else { node };
-            let own = [Fact::Stalled(member), Fact::Back(member), Fact::Degraded(member), Fact::Sleep(member)];
+            let own = [
+                Fact::Stalled(member),
+                Fact::Back(member),
+                Fact::Degraded(member),
+                Fact::Sleep(member),
+            ];
             own.into_iter().chain([Fact::PathImpaired(member, other)])
         }))
     }
@@ -62,8 +69,10 @@ impl Tracer<'_> {
     pub(super) fn first_failure_flag(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
         let memory = &self.facts;
         let since = memory.last(Fact::Cleared(node, about));
-        let failure_flags = memory.each_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
-        let lasting = failure_flags.iter().copied().filter(|&at| since.is_none_or(|since| since < at));
+        let failure_flags =
+            memory.each_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
+        let lasting =
+            failure_flags.iter().copied().filter(|&at| since.is_none_or(|since| since < at));
         lasting.min().or(failure_flags.last().copied()).into_iter().collect()
     }
 
@@ -71,14 +80,15 @@ impl Tracer<'_> {
     /// was only slow, and the flag itself is returned.
     pub(super) fn cause_of_clearing(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
         let memory = &self.facts;
-        let failure_flag = memory.latest_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
+        let failure_flag =
+            memory.latest_of([Fact::Suspicion(node, about), Fact::Failure(node, about)]);
         let Some(other) = self.find(about) else { return failure_flag };
         let paths = [(node, other), (other, node)];
         let healed =
             memory.cuts.iter().rev().copied().find(|&at| match &self.story.turns[at].act {
-                Act::Fault(fault) => {
-                    paths.iter().any(|&(from, to)| path_effect(fault, from, to) == Some(PathEffect::Open))
-                }
+                Act::Fault(fault) => paths
+                    .iter()
+                    .any(|&(from, to)| path_effect(fault, from, to) == Some(PathEffect::Open)),
                 _ => false,
             });
         let eased = [
@@ -92,13 +102,15 @@ impl Tracer<'_> {
         );
         let back = memory.latest_of([Fact::Back(other), Fact::Back(node)]);
         let latest = back.into_iter().chain(healed).chain(eased).max();
-        let over = latest.filter(|latest| failure_flag.iter().all(|failure_flag| failure_flag < latest));
+        let over =
+            latest.filter(|latest| failure_flag.iter().all(|failure_flag| failure_flag < latest));
         over.map_or(failure_flag, |over| vec![over])
     }
 
     /// Returns why a process stalled.
     pub(super) fn cause_of_stall(&self, node: NodeNo) -> Vec<usize> {
-        let facts = [Fact::Sleep(node), Fact::Back(node), Fact::Degraded(node), Fact::AdminCommand(node)];
+        let facts =
+            [Fact::Sleep(node), Fact::Back(node), Fact::Degraded(node), Fact::AdminCommand(node)];
         self.facts.latest_of(facts)
     }
 }

@@ -90,7 +90,13 @@ impl LatestFacts {
     }
 
     /// Records an event. `view` is the state before it.
-    pub(super) fn remember(&mut self, story: &Story<'_>, view: &View, at: usize, event: &StoryEvent) {
+    pub(super) fn remember(
+        &mut self,
+        story: &Story<'_>,
+        view: &View,
+        at: usize,
+        event: &StoryEvent,
+    ) {
         if let Act::Fault(Fault::Partition(_) | Fault::Cut(_) | Fault::Mend(_) | Fault::Heal) =
             event.act
         {

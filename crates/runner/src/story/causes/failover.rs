@@ -5,7 +5,7 @@ use crate::story::causes::Tracer;
 use crate::story::causes::facts::Fact;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{PromotionBasis, NodeRole, AdminCommand};
+use sim_node::effect::notice::{AdminCommand, NodeRole, PromotionBasis};
 use sim_store::id::NodeIx;
 
 impl Tracer<'_> {
@@ -16,7 +16,8 @@ impl Tracer<'_> {
             Notice::Candidate { .. } => self.candidacy(node),
             Notice::DataTooOld { .. } => {
                 let master = self.master(node).and_then(|master| self.find(master));
-                let cut = master.map(|it| self.cause_of_timeout(node, it, sim_store::time::Time::ZERO));
+                let cut =
+                    master.map(|it| self.cause_of_timeout(node, it, sim_store::time::Time::ZERO));
                 let mut found = self.candidacy(node);
                 found.extend(cut.into_iter().flatten());
                 found
@@ -27,7 +28,8 @@ impl Tracer<'_> {
                 memory.each_of(self.find(to).map(Fact::Election))
             }
             Notice::VoteReceived { from, .. } => {
-                let vote = node_view.name().zip(self.find(from)).map(|(me, from)| Fact::Vote(from, me));
+                let vote =
+                    node_view.name().zip(self.find(from)).map(|(me, from)| Fact::Vote(from, me));
                 memory.each_of(vote)
             }
             Notice::Promoted { by: PromotionBasis::Votes { from, .. }, .. } => {
@@ -35,7 +37,9 @@ impl Tracer<'_> {
                 let me = node_view.name();
                 memory.each_of(voters.filter_map(|voter| Some(Fact::Vote(voter, me?))))
             }
-            Notice::Promoted { by: PromotionBasis::Nobody, .. } => memory.each_of([Fact::AdminCommand(node)]),
+            Notice::Promoted { by: PromotionBasis::Nobody, .. } => {
+                memory.each_of([Fact::AdminCommand(node)])
+            }
             Notice::Yields(to) => memory.each_of(self.find(to).map(Fact::AdminCommand)),
             Notice::Migrated { to, .. } => self.migration(to),
             _ => Vec::new(),
@@ -72,6 +76,7 @@ impl Tracer<'_> {
             _ => None,
         });
         let own = self.find(orphan).map(Fact::Own);
-        self.facts.latest_of(lost.chain([Fact::Replaced(orphan), Fact::LostReplica(orphan)]).chain(own))
+        self.facts
+            .latest_of(lost.chain([Fact::Replaced(orphan), Fact::LostReplica(orphan)]).chain(own))
     }
 }

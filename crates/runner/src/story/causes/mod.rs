@@ -5,11 +5,11 @@
 //! peer times out because it is down or because the path to it is cut. A cause always precedes its
 //! effect.
 
-mod views;
 mod connectivity;
 mod facts;
-mod service;
 mod failover;
+mod service;
+mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -70,7 +70,8 @@ impl Causes {
     #[must_use]
     pub fn links(&self, lines: &[&[usize]]) -> Vec<Vec<usize>> {
         let places = lines.iter().enumerate();
-        let places = places.flat_map(|(line, events)| events.iter().map(move |&event| (event, line)));
+        let places =
+            places.flat_map(|(line, events)| events.iter().map(move |&event| (event, line)));
         let places: BTreeMap<usize, usize> = places.collect();
         let before = |(own, events): (usize, &&[usize])| {
             let (mut found, mut seen) = (BTreeSet::new(), BTreeSet::new());
@@ -177,7 +178,8 @@ impl Tracer<'_> {
             Notice::Pfail { about, why: Suspicion::Silent { unanswered, .. } } => {
                 let silent = Span::millis(u64::try_from(unanswered.0).unwrap_or(0));
                 let since = Time(event.at.0.saturating_sub(silent.0));
-                self.find(about).map_or_else(Vec::new, |about| self.cause_of_timeout(node, about, since))
+                self.find(about)
+                    .map_or_else(Vec::new, |about| self.cause_of_timeout(node, about, since))
             }
             Notice::Pfail { about, .. } | Notice::Fail { about, by: FailEvidence::Inherited } => {
                 self.cause_of_learned_failure(event, node, about)
@@ -194,7 +196,9 @@ impl Tracer<'_> {
                 Some(from) => memory.each_of([Fact::Failure(from, about)]),
                 None => self.cause_of_learned_failure(event, node, about),
             },
-            Notice::PfailCleared(about) | Notice::FailCleared(about) => self.cause_of_clearing(node, about),
+            Notice::PfailCleared(about) | Notice::FailCleared(about) => {
+                self.cause_of_clearing(node, about)
+            }
             Notice::Stalled(_) => self.cause_of_stall(node),
             Notice::State { ok: false, why } => self.cause_of_state_fail(event, node, why),
             Notice::State { ok: true, .. } => self.cause_of_state_ok(node),
@@ -213,9 +217,15 @@ impl Tracer<'_> {
     }
 
     /// Returns the PFAIL or FAIL event behind a failure flag that the node learned from a peer.
-    fn cause_of_learned_failure(&self, event: &StoryEvent, node: NodeNo, about: NodeIx) -> Vec<usize> {
+    fn cause_of_learned_failure(
+        &self,
+        event: &StoryEvent,
+        node: NodeNo,
+        about: NodeIx,
+    ) -> Vec<usize> {
         let from = event.heard_from.into_iter().chain([node]);
-        let failure_flags = from.flat_map(|member| [Fact::Failure(member, about), Fact::Suspicion(member, about)]);
+        let failure_flags =
+            from.flat_map(|member| [Fact::Failure(member, about), Fact::Suspicion(member, about)]);
         self.facts.latest_of(failure_flags)
     }
 }

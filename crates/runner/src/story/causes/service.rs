@@ -9,7 +9,12 @@ use sim_node::effect::notice::{Coverage, NodeRole};
 
 impl Tracer<'_> {
     /// Returns why a node entered `cluster_state:fail`.
-    pub(super) fn cause_of_state_fail(&self, event: &StoryEvent, node: NodeNo, why: Coverage) -> Vec<usize> {
+    pub(super) fn cause_of_state_fail(
+        &self,
+        event: &StoryEvent,
+        node: NodeNo,
+        why: Coverage,
+    ) -> Vec<usize> {
         let (view, memory) = (self.view.node(node), &self.facts);
         let found = match why {
             Coverage::OwnerFailed(owner) => memory.each_of([Fact::Failure(node, owner)]),
@@ -32,7 +37,9 @@ impl Tracer<'_> {
         }
         // Otherwise the node's view changed for another reason, possibly a message from a peer.
         let members = event.heard_from.into_iter().chain([node]);
-        memory.latest_of(members.flat_map(|it| [Fact::AdminCommand(it), Fact::Back(it), Fact::Own(it)]))
+        memory.latest_of(
+            members.flat_map(|it| [Fact::AdminCommand(it), Fact::Back(it), Fact::Own(it)]),
+        )
     }
 
     /// Returns the recovery that let a node return to `cluster_state:ok`. If there is none, the
@@ -42,7 +49,11 @@ impl Tracer<'_> {
         let before = memory.last(Fact::State(node));
         let found = match before.map(|at| &self.story.turns[at].act) {
             Some(Act::Notice(_, Notice::State { why: Coverage::OwnerFailed(owner), .. })) => memory
-                .latest_of([Fact::Replaced(*owner), Fact::Cleared(node, *owner), Fact::Slots(node)]),
+                .latest_of([
+                    Fact::Replaced(*owner),
+                    Fact::Cleared(node, *owner),
+                    Fact::Slots(node),
+                ]),
             Some(Act::Notice(_, Notice::State { why: Coverage::Minority { .. }, .. })) => {
                 memory.latest_of([Fact::AnyCleared(node), Fact::Slots(node)])
             }

@@ -15,7 +15,12 @@ const MAX_SAVE_DELAY: Span = Span::millis(100);
 
 impl Tracer<'_> {
     /// Returns the causes of a change in a node's view.
-    pub(super) fn of_view_change(&self, event: &StoryEvent, node: NodeNo, notice: Notice) -> Vec<usize> {
+    pub(super) fn of_view_change(
+        &self,
+        event: &StoryEvent,
+        node: NodeNo,
+        notice: Notice,
+    ) -> Vec<usize> {
         let memory = &self.facts;
         match notice {
             Notice::Role { of, role: NodeRole::Replica(_) }
@@ -33,7 +38,9 @@ impl Tracer<'_> {
             {
                 self.migration_begun(node, from, to).into_iter().collect()
             }
-            Notice::Slots { to, .. } => self.cause_of_update(event, node, to.and_then(|to| self.find(to))),
+            Notice::Slots { to, .. } => {
+                self.cause_of_update(event, node, to.and_then(|to| self.find(to)))
+            }
             Notice::SlotMigration { from, to, begins: true, .. } => {
                 let ends = [from, to].map(|end| self.find(end));
                 memory.latest_of(ends.into_iter().flatten().map(Fact::AdminCommand))
@@ -43,13 +50,19 @@ impl Tracer<'_> {
             }
             Notice::CurrentEpoch(_) => {
                 let own = [Fact::Election(node), Fact::AdminCommand(node)];
-                let from_sender = event.heard_from.map(|from| [Fact::Election(from), Fact::Own(from)]);
+                let from_sender =
+                    event.heard_from.map(|from| [Fact::Election(from), Fact::Own(from)]);
                 memory.latest_of(from_sender.into_iter().flatten().chain(own))
             }
             Notice::Known(about) | Notice::Stranger(about) => {
-                let heard =
-                    event.heard_from.map(|from| [Fact::Known(from, about), Fact::AdminCommand(from)]);
-                let met = self.find(about).map(Fact::AdminCommand).into_iter().chain([Fact::AdminCommand(node)]);
+                let heard = event
+                    .heard_from
+                    .map(|from| [Fact::Known(from, about), Fact::AdminCommand(from)]);
+                let met = self
+                    .find(about)
+                    .map(Fact::AdminCommand)
+                    .into_iter()
+                    .chain([Fact::AdminCommand(node)]);
                 memory.latest_of(heard.into_iter().flatten().chain(met))
             }
             Notice::Forgotten(_) | Notice::Flushed => memory.each_of([Fact::AdminCommand(node)]),
@@ -62,9 +75,9 @@ impl Tracer<'_> {
                 memory.latest_of(master.into_iter().chain([Fact::Own(node), Fact::Back(node)]))
             }
             Notice::MasterLink { up: false } => match self.view.node(node).role() {
-                NodeRole::Replica(Some(master)) => {
-                    self.find(master).map_or_else(Vec::new, |it| self.cause_of_timeout(node, it, event.at))
-                }
+                NodeRole::Replica(Some(master)) => self
+                    .find(master)
+                    .map_or_else(Vec::new, |it| self.cause_of_timeout(node, it, event.at)),
                 _ => memory.each_of([Fact::Own(node)]),
             },
             _ => Vec::new(),

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::story::timeline::cuts::Cuts;
 use crate::story::timeline::annotations::{Hindsight, slots_of};
-use crate::story::timeline::row::{Occupant, StopCause, MasterCount, RowContent, StartKind};
+use crate::story::timeline::cuts::Cuts;
+use crate::story::timeline::row::{MasterCount, Occupant, RowContent, StartKind, StopCause};
 use crate::story::{Act, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::served::PausedMasters;
@@ -137,7 +137,13 @@ impl<'s> TimelineBuilder<'s> {
                 break;
             }
         }
-        self.drafts.push(Draft { at, until: at, content, described: vec![event], events: vec![event] });
+        self.drafts.push(Draft {
+            at,
+            until: at,
+            content,
+            described: vec![event],
+            events: vec![event],
+        });
     }
 
     /// Returns the row content for an event, or `None` if the event is not shown.
@@ -199,7 +205,10 @@ impl<'s> TimelineBuilder<'s> {
             return None;
         }
         let event = self.story.turns[at].event;
-        let before = self.story.turns[..at].iter().rev().take_while(|story_event| story_event.event == event);
+        let before = self.story.turns[..at]
+            .iter()
+            .rev()
+            .take_while(|story_event| story_event.event == event);
         let mut faults = before.filter_map(|story_event| match &story_event.act {
             Act::Fault(fault) => Some(fault),
             _ => None,
@@ -220,7 +229,13 @@ impl<'s> TimelineBuilder<'s> {
         RowContent::Gone(how, vec![(node, if is_master { slots } else { SlotSet::default() })])
     }
 
-    fn notice(&mut self, at: usize, event: &StoryEvent, node: NodeNo, notice: Notice) -> Option<RowContent> {
+    fn notice(
+        &mut self,
+        at: usize,
+        event: &StoryEvent,
+        node: NodeNo,
+        notice: Notice,
+    ) -> Option<RowContent> {
         let node_view = self.view.node(node);
         let find = |name: NodeIx| self.story.node(name);
         let is_self = |name: NodeIx| node_view.name() == Some(name);
@@ -228,8 +243,11 @@ impl<'s> TimelineBuilder<'s> {
         match notice {
             Notice::Pfail { about, why } => self.suspects(node, about, why),
             Notice::PfailCleared(about) => {
-                let is_shown = self.failures.contains(&about) && !self.is_marked_failed_anywhere(about);
-                Some(RowContent::Relieved { pairs: vec![(node, find(about).filter(|_| is_shown)?)] })
+                let is_shown =
+                    self.failures.contains(&about) && !self.is_marked_failed_anywhere(about);
+                Some(RowContent::Relieved {
+                    pairs: vec![(node, find(about).filter(|_| is_shown)?)],
+                })
             }
             Notice::Reported { about, .. } if self.decides(at, node, about) => None,
             Notice::Reported { about, by } => {
@@ -248,7 +266,8 @@ impl<'s> TimelineBuilder<'s> {
             }
             Notice::State { ok, why } => {
                 let has_slots = node_view.name().is_some_and(|name| node_view.owns_slots(name));
-                let is_master = node_view.role() == NodeRole::Master && !self.becomes_replica(at, node);
+                let is_master =
+                    node_view.role() == NodeRole::Master && !self.becomes_replica(at, node);
                 let matters = has_slots && is_master && !is_promotion || self.only.is_some();
                 match ok {
                     true => {
@@ -299,7 +318,9 @@ impl<'s> TimelineBuilder<'s> {
                     is_self(of) && node_view.role() != role && self.migrated != Some(event.event);
                 Some(RowContent::Follows(vec![node], find(master).filter(|_| is_new)?))
             }
-            Notice::Slots { from: Some(from), .. } if self.promotions.get(&node) == Some(&from) => None,
+            Notice::Slots { from: Some(from), .. } if self.promotions.get(&node) == Some(&from) => {
+                None
+            }
             Notice::Slots { first, last, from, to } => {
                 let mut slots = Box::<SlotSet>::default();
                 slots.insert_run(first, last);
@@ -333,7 +354,9 @@ impl<'s> TimelineBuilder<'s> {
             Notice::Known(about) => Some(RowContent::Meets(vec![(node, find(about)?)])),
             Notice::Forgotten(about) => Some(RowContent::Forgets(vec![(node, find(about)?)])),
             Notice::Flushed => Some(RowContent::Flushes(vec![node])),
-            Notice::Ordered(order) if event.typed.is_none() => Some(RowContent::Told(vec![node], order)),
+            Notice::Ordered(order) if event.typed.is_none() => {
+                Some(RowContent::Told(vec![node], order))
+            }
             _ => None,
         }
     }

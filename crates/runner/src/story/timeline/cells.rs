@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::story::timeline::row::{StopCause, RowContent, StartKind};
+use crate::story::timeline::row::{RowContent, StartKind, StopCause};
 use sim_engine::network::NodeNo;
 use sim_engine::world::view::NodeView;
 use sim_node::wire::packet::Epoch;
@@ -167,7 +167,9 @@ pub(super) fn words(content: &RowContent) -> Vec<(NodeNo, Activity)> {
         }
         RowContent::Suspects { pairs, .. } => firsts(pairs, Activity::Pfail),
         RowContent::Relieved { pairs } => firsts(pairs, Activity::Hears),
-        RowContent::Tells { to, tally, .. } => vec![(*to, Activity::Reports(tally.count, tally.needed))],
+        RowContent::Tells { to, tally, .. } => {
+            vec![(*to, Activity::Reports(tally.count, tally.needed))]
+        }
         RowContent::Decides { node, .. } => vec![(*node, Activity::Fail)],
         RowContent::Hears { nodes, .. } => all(nodes, Activity::Fail),
         RowContent::Refuses(nodes, _) => all(nodes, Activity::Down),

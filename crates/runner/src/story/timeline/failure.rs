@@ -1,7 +1,7 @@
 //! Builds the timeline rows for failure detection.
 
-use crate::story::timeline::row::{MasterCount, RowContent};
 use crate::story::timeline::builder::{Draft, MESSAGE_WINDOW, TimelineBuilder};
+use crate::story::timeline::row::{MasterCount, RowContent};
 use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
@@ -14,7 +14,8 @@ impl TimelineBuilder<'_> {
     /// `at`.
     pub(super) fn decides(&self, at: usize, node: NodeNo, peer: NodeIx) -> bool {
         let event = self.story.turns[at].event;
-        let mut rest = self.story.turns[at..].iter().take_while(|story_event| story_event.event == event);
+        let mut rest =
+            self.story.turns[at..].iter().take_while(|story_event| story_event.event == event);
         rest.any(|story_event| match story_event.act {
             Act::Notice(observer, Notice::Fail { about, .. }) => (observer, about) == (node, peer),
             _ => false,
@@ -22,12 +23,19 @@ impl TimelineBuilder<'_> {
     }
 
     pub(super) fn is_marked_failed_anywhere(&self, about: NodeIx) -> bool {
-        self.view.nodes().any(|(_, node_view)| node_view.is_responsive() && node_view.marks_failed(about))
+        self.view
+            .nodes()
+            .any(|(_, node_view)| node_view.is_responsive() && node_view.marks_failed(about))
     }
 
     /// Returns the row for a PFAIL. The full timeline omits replicas, because their failure does
     /// not affect availability.
-    pub(super) fn suspects(&mut self, node: NodeNo, about: NodeIx, why: Suspicion) -> Option<RowContent> {
+    pub(super) fn suspects(
+        &mut self,
+        node: NodeNo,
+        about: NodeIx,
+        why: Suspicion,
+    ) -> Option<RowContent> {
         if self.only.is_none() && self.view.node(node).role_of(about) != NodeRole::Master {
             return None;
         }
@@ -36,9 +44,12 @@ impl TimelineBuilder<'_> {
         let is_down = !self.view.node(peer).is_responsive();
         let is_first = match is_down {
             _ if self.only.is_some() => true,
-            true => !others.any(|(_, node_view)| node_view.suspects(about) || node_view.marks_failed(about)),
+            true => !others
+                .any(|(_, node_view)| node_view.suspects(about) || node_view.marks_failed(about)),
             false => !others.any(|(_, node_view)| {
-                self.failures.iter().any(|&other| node_view.suspects(other) || node_view.marks_failed(other))
+                self.failures
+                    .iter()
+                    .any(|&other| node_view.suspects(other) || node_view.marks_failed(other))
             }),
         };
         self.failures.insert(about);

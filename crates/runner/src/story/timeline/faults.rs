@@ -62,7 +62,9 @@ impl RowFormatter<'_> {
             [Fault::LoseConfig(node)] => format!("{} loses its nodes.conf", self.name(*node)),
             [Fault::LoseDisk(node)] => format!("{} loses its disk", self.name(*node)),
             [Fault::Snapshot(node)] => format!("the disk of {} is copied", self.name(*node)),
-            [Fault::Restore(node)] => format!("{} is restored from an old disk copy", self.name(*node)),
+            [Fault::Restore(node)] => {
+                format!("{} is restored from an old disk copy", self.name(*node))
+            }
             [Fault::Cut(ways)] => {
                 let Some((from, to)) = one_way(ways) else { return self.steps(faults) };
                 let others = self.names.all(&to, "and");

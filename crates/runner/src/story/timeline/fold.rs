@@ -12,11 +12,16 @@ impl RowContent {
                 unite(nodes, more);
             }
             (RowContent::Disturbed(faults), RowContent::Disturbed(more)) => faults.extend(more),
-            (RowContent::Gone(how, nodes), RowContent::Gone(same, more)) if *how == same => nodes.extend(more),
-            (RowContent::Back(how, nodes), RowContent::Back(same, more)) if *how == same => unite(nodes, more),
-            (RowContent::Suspects { pairs, allowed }, RowContent::Suspects { pairs: more, allowed: same })
-                if *allowed == same || same.is_none() && starts_alike(pairs, &more) =>
-            {
+            (RowContent::Gone(how, nodes), RowContent::Gone(same, more)) if *how == same => {
+                nodes.extend(more)
+            }
+            (RowContent::Back(how, nodes), RowContent::Back(same, more)) if *how == same => {
+                unite(nodes, more)
+            }
+            (
+                RowContent::Suspects { pairs, allowed },
+                RowContent::Suspects { pairs: more, allowed: same },
+            ) if *allowed == same || same.is_none() && starts_alike(pairs, &more) => {
                 unite(pairs, more);
             }
             (RowContent::Forgets(pairs), RowContent::Forgets(more))
@@ -49,7 +54,9 @@ impl RowContent {
                 unite(about, whom);
                 unite(refusing, too);
             }
-            (RowContent::Refuses(nodes, why), RowContent::Refuses(more, same)) if alike(*why, same) => {
+            (RowContent::Refuses(nodes, why), RowContent::Refuses(more, same))
+                if alike(*why, same) =>
+            {
                 unite(nodes, more);
             }
             (RowContent::Serves(nodes), RowContent::Serves(more))
@@ -70,23 +77,28 @@ impl RowContent {
             {
                 unite(from, more);
             }
-            (RowContent::Astray { pairs, finds }, RowContent::Astray { pairs: more, finds: same })
-                if *finds == same =>
-            {
+            (
+                RowContent::Astray { pairs, finds },
+                RowContent::Astray { pairs: more, finds: same },
+            ) if *finds == same => {
                 unite(pairs, more);
             }
-            (RowContent::Follows(nodes, master), RowContent::Follows(more, same)) if *master == same => {
+            (RowContent::Follows(nodes, master), RowContent::Follows(more, same))
+                if *master == same =>
+            {
                 unite(nodes, more);
             }
-            (RowContent::Clears { nodes, about }, RowContent::Clears { nodes: more, about: whom }) => {
+            (
+                RowContent::Clears { nodes, about },
+                RowContent::Clears { nodes: more, about: whom },
+            ) => {
                 unite(nodes, more);
                 unite(about, whom);
             }
-            (RowContent::Moves { from, to, slots }, RowContent::Moves { from: same, to: too, slots: more })
-                if (*from, *to) == (same, too) =>
-            {
-                slots.union_with(&more)
-            }
+            (
+                RowContent::Moves { from, to, slots },
+                RowContent::Moves { from: same, to: too, slots: more },
+            ) if (*from, *to) == (same, too) => slots.union_with(&more),
             (_, new) => return Err(new),
         }
         Ok(())
@@ -96,14 +108,26 @@ impl RowContent {
     pub(super) fn may_skip(&self, between: &RowContent) -> bool {
         match self {
             RowContent::Suspects { .. } => {
-                matches!(between, RowContent::Tells { .. } | RowContent::Decides { .. } | RowContent::Hears { .. })
+                matches!(
+                    between,
+                    RowContent::Tells { .. }
+                        | RowContent::Decides { .. }
+                        | RowContent::Hears { .. }
+                )
             }
             RowContent::Tells { .. } => matches!(between, RowContent::Suspects { .. }),
-            RowContent::Hears { .. } => matches!(between, RowContent::Waits { .. } | RowContent::Suspects { .. }),
-            RowContent::Votes { .. } => {
-                matches!(between, RowContent::Denies { .. } | RowContent::Votes { .. } | RowContent::Wins { .. })
+            RowContent::Hears { .. } => {
+                matches!(between, RowContent::Waits { .. } | RowContent::Suspects { .. })
             }
-            RowContent::Denies { .. } => matches!(between, RowContent::Denies { .. } | RowContent::Votes { .. }),
+            RowContent::Votes { .. } => {
+                matches!(
+                    between,
+                    RowContent::Denies { .. } | RowContent::Votes { .. } | RowContent::Wins { .. }
+                )
+            }
+            RowContent::Denies { .. } => {
+                matches!(between, RowContent::Denies { .. } | RowContent::Votes { .. })
+            }
             RowContent::Serves(_)
             | RowContent::Begins(_)
             | RowContent::Clears { .. }

@@ -2,31 +2,31 @@
 //! cluster's availability.
 //!
 //! Similar events on several nodes are merged into one row. Rows are built after the run, because
-//! only then is it known which events mattered: `foresight` finds the failure reports that were
-//! counted, `teller` selects and merges events, and `sentence` describes each row.
+//! only then is it known which events mattered: `annotations` finds the failure reports that were
+//! counted, `builder` selects and merges events, and `sentence` describes each row.
 
+pub(super) mod annotations;
+pub(super) mod builder;
 mod cells;
 pub(super) mod cuts;
 mod failure;
-mod fold;
-pub(super) mod annotations;
 mod faults;
+mod fold;
 mod row;
 pub(super) mod sentence;
 mod service;
-pub(super) mod builder;
 
 pub use cells::{Activity, Cell, NodeSymbol};
-pub use row::{Occupant, StopCause, MasterCount, RowContent, StartKind};
+pub use row::{MasterCount, Occupant, RowContent, StartKind, StopCause};
 pub use sentence::was_never_linked;
 pub use service::SlotsOutage;
 
 use crate::story::Story;
 use crate::story::narration::Names;
 use crate::story::timeline::annotations::Hindsight;
+use crate::story::timeline::builder::TimelineBuilder;
 use crate::story::timeline::sentence::RowFormatter;
 use crate::story::timeline::service::SlotOutages;
-use crate::story::timeline::builder::TimelineBuilder;
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_engine::world::served::{PausedMasters, served, served_by};
@@ -115,7 +115,12 @@ impl Timeline {
 }
 
 /// Describes each row and computes the cluster's state after it.
-fn lines(story: &Story<'_>, names: &Names, mut view: View, builder: &TimelineBuilder<'_>) -> Vec<Line> {
+fn lines(
+    story: &Story<'_>,
+    names: &Names,
+    mut view: View,
+    builder: &TimelineBuilder<'_>,
+) -> Vec<Line> {
     let formatter = RowFormatter { names, roster: &story.plan.roster };
     let mut holding = PausedMasters::new();
     let line = |draft: &builder::Draft| {

@@ -2,7 +2,7 @@
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
-use sim_node::effect::notice::{Coverage, Denial, AdminCommand};
+use sim_node::effect::notice::{AdminCommand, Coverage, Denial};
 use sim_node::wire::packet::Epoch;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
@@ -131,18 +131,11 @@ pub enum RowContent {
         to: NodeNo,
     },
     /// Nodes clear the FAIL flag of peers.
-    Clears {
-        nodes: Vec<NodeNo>,
-        about: Vec<NodeNo>,
-    },
+    Clears { nodes: Vec<NodeNo>, about: Vec<NodeNo> },
     /// A master pauses writes for a manual failover to the given replica.
     Yields(NodeNo, NodeNo),
     /// Slots change owner. `None` means unassigned.
-    Moves {
-        from: Option<NodeNo>,
-        to: Option<NodeNo>,
-        slots: Box<SlotSet>,
-    },
+    Moves { from: Option<NodeNo>, to: Option<NodeNo>, slots: Box<SlotSet> },
     /// An atomic slot migration starts or fails.
     MovesAtOnce {
         /// The source master.

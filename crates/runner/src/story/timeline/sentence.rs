@@ -3,7 +3,7 @@
 use crate::story::narration::{Names, count, millis, slots, the_slots, verb};
 use crate::story::timeline::row::{MasterCount, RowContent, StartKind};
 use sim_engine::network::NodeNo;
-use sim_node::effect::notice::{Coverage, Denial, AdminCommand};
+use sim_node::effect::notice::{AdminCommand, Coverage, Denial};
 use sim_scenario::roster::Roster;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
@@ -50,8 +50,8 @@ impl RowFormatter<'_> {
             }
             RowContent::Tells { to, by, about, tally } => {
                 let reports = verb(by.len() * about.len(), "a failure report", "failure reports");
-               let (to, tally) = (self.name(*to), tally_text(*tally, " needed"));
-               format!("{to} gets {reports} for {} from {}: {tally}", list(about), list(by))
+                let (to, tally) = (self.name(*to), tally_text(*tally, " needed"));
+                format!("{to} gets {reports} for {} from {}: {tally}", list(about), list(by))
             }
             RowContent::Decides { node, by, about, tally, again, refuses } => {
                 let then = match refuses {
@@ -62,9 +62,11 @@ impl RowFormatter<'_> {
                     return format!("{} marks {} as FAIL{then}", self.name(*node), list(about));
                 };
                 let (node, about, by) = (self.name(*node), list(about), self.name(*by));
-               let report = if *again { "repeated report" } else { "report" };
-               let tally = tally_text(*tally, "");
-               format!("{node} marks {about} as FAIL: a {report} from {by} completes the quorum ({tally}){then}")
+                let report = if *again { "repeated report" } else { "report" };
+                let tally = tally_text(*tally, "");
+                format!(
+                    "{node} marks {about} as FAIL: a {report} from {by} completes the quorum ({tally}){then}"
+                )
             }
             RowContent::Hears { nodes, about, refusing } => self.recovered(nodes, about, refusing),
             RowContent::Refuses(nodes, why) => {
@@ -87,7 +89,10 @@ impl RowFormatter<'_> {
                 format!("{} schedules an election in {delay}, rank {rank}{why}", self.name(*node))
             }
             RowContent::TooOld { node, age, .. } if was_never_linked(*age) => {
-                format!("{} cannot fail over: it has never synced with its master", self.name(*node))
+                format!(
+                    "{} cannot fail over: it has never synced with its master",
+                    self.name(*node)
+                )
             }
             RowContent::TooOld { node, age, allowed } => format!(
                 "{} cannot fail over: its data is {} old, and the limit is {}",
@@ -120,7 +125,9 @@ impl RowFormatter<'_> {
                 let (node, slots) = (self.name(*node), slots(taken));
                 match elected {
                     true => format!("{node} is promoted to master of {slots} in epoch {epoch}"),
-                    false => format!("{node} takes over {slots} without an election, in epoch {epoch}"),
+                    false => {
+                        format!("{node} takes over {slots} without an election, in epoch {epoch}")
+                    }
                 }
             }
             RowContent::Follows(nodes, master) => match nodes.len() {
@@ -150,7 +157,9 @@ impl RowFormatter<'_> {
                     false => format!("{to} fails to import {what} from {from}"),
                 }
             }
-            RowContent::Epoch(node, epoch) => format!("{} gets config epoch {epoch}", self.name(*node)),
+            RowContent::Epoch(node, epoch) => {
+                format!("{} gets config epoch {epoch}", self.name(*node))
+            }
             RowContent::Meets(pairs) => self.meets(pairs),
             RowContent::Forgets(pairs) => {
                 let (nodes, about) = ends(pairs);
@@ -323,7 +332,10 @@ fn command(order: AdminCommand) -> &'static str {
         AdminCommand::ForceFailOver => "FAILOVER FORCE",
         AdminCommand::TakeOver => "FAILOVER TAKEOVER",
         AdminCommand::ChangeSlots => "ADDSLOTS or DELSLOTS",
-        AdminCommand::Import(_) | AdminCommand::Migrate(_) | AdminCommand::Close(_) | AdminCommand::GiveSlot(..) => "SETSLOT",
+        AdminCommand::Import(_)
+        | AdminCommand::Migrate(_)
+        | AdminCommand::Close(_)
+        | AdminCommand::GiveSlot(..) => "SETSLOT",
         AdminCommand::ChangeEpoch => "BUMPEPOCH or SET-CONFIG-EPOCH",
         AdminCommand::ImportSlots => "MIGRATION IMPORT",
         AdminCommand::ExportSlots => "MIGRATESLOTS",

@@ -49,11 +49,19 @@ pub(super) fn absences(story: &Story<'_>, node: NodeNo, events: Range<usize>) ->
     let (mut away, mut cut): (Option<Absence>, Option<Absence>) = (None, None);
     let end = events.end;
     for (at, event) in story.turns[..end].iter().enumerate() {
-        let begin =
-            |is_cut| Absence { start_event: at, from: event.at, to: None, back: None, is_cut, next: end };
+        let begin = |is_cut| Absence {
+            start_event: at,
+            from: event.at,
+            to: None,
+            back: None,
+            is_cut,
+            next: end,
+        };
         let over = |absence| Absence { to: Some(event.at), back: Some(at), ..absence };
         match event.act {
-            Act::Ended(affected, _) | Act::Crashed(affected) | Act::Fault(Fault::Pause(affected))
+            Act::Ended(affected, _)
+            | Act::Crashed(affected)
+            | Act::Fault(Fault::Pause(affected))
                 if affected == node =>
             {
                 away = away.or_else(|| Some(begin(false)));

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::story::timeline::RowContent;
-use crate::story::timeline::sentence::RowFormatter;
 use crate::story::timeline::builder::{Draft, TimelineBuilder};
+use crate::story::timeline::sentence::RowFormatter;
 use crate::story::why::Explainer;
 use sim_store::time::Time;
 
@@ -35,7 +35,8 @@ pub(super) struct Chain<'i, 's> {
 impl<'i, 's> Chain<'i, 's> {
     pub(super) fn of(explainer: &'i Explainer<'s>, targets: &[usize]) -> Chain<'i, 's> {
         let events = explainer.causes.all(targets.iter().copied());
-        let mut builder = TimelineBuilder::new(explainer.story, &explainer.hindsight, Some(&events));
+        let mut builder =
+            TimelineBuilder::new(explainer.story, &explainer.hindsight, Some(&events));
         for (at, event) in explainer.story.turns.iter().enumerate() {
             builder.push(at, event);
         }
@@ -89,7 +90,12 @@ fn shorten(drafts: &mut Vec<Draft>) {
         |content| matches!(content, RowContent::Tells { .. }),
         |content| matches!(content, RowContent::Waits { .. }),
         |content| matches!(content, RowContent::Suspects { allowed: None, .. }),
-        |content| matches!(content, RowContent::Asks(..) | RowContent::Hears { .. } | RowContent::Relieved { .. }),
+        |content| {
+            matches!(
+                content,
+                RowContent::Asks(..) | RowContent::Hears { .. } | RowContent::Relieved { .. }
+            )
+        },
         |content| matches!(content, RowContent::Votes { .. } | RowContent::Clears { .. }),
         |_| true,
     ];

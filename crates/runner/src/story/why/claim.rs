@@ -14,11 +14,15 @@ impl Explainer<'_> {
                 let (node, peer, is_itself) = (name(*node), name(*whom), node == whom);
                 let (is, is_not) = match status {
                     PeerStatus::Fail => ("has * marked as FAIL", "does not have * marked as FAIL"),
-                    PeerStatus::Pfail => ("has * flagged as PFAIL", "does not have * flagged as PFAIL"),
+                    PeerStatus::Pfail => {
+                        ("has * flagged as PFAIL", "does not have * flagged as PFAIL")
+                    }
                     PeerStatus::Ok => ("sees * as healthy", "does not see * as healthy"),
                     PeerStatus::Connected => ("has a link to *", "has no link to *"),
                     PeerStatus::Disconnected => ("has no link to *", "has a link to *"),
-                    PeerStatus::Handshake => ("is in a handshake with *", "is not in a handshake with *"),
+                    PeerStatus::Handshake => {
+                        ("is in a handshake with *", "is not in a handshake with *")
+                    }
                     PeerStatus::Master if is_itself => ("is a master", "is not a master"),
                     PeerStatus::Replica if is_itself => ("is a replica", "is not a replica"),
                     PeerStatus::Master => ("sees * as a master", "does not see * as a master"),

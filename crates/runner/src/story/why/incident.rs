@@ -32,7 +32,9 @@ impl Explainer<'_> {
         incident: Incident,
         at: Option<Time>,
     ) -> Result<Answer, NoAnswer> {
-        let Some(event) = self.find_incident(incident, at) else { return self.missing(incident, at) };
+        let Some(event) = self.find_incident(incident, at) else {
+            return self.missing(incident, at);
+        };
         let Act::Notice(node, notice) = self.story.turns[event].act else {
             return self.missing(incident, at);
         };
@@ -74,9 +76,10 @@ impl Explainer<'_> {
                 Act::Notice(_, Notice::Fail { about, by: FailEvidence::Majority { .. } }),
             ) => story.node(*about) == Some(node),
             (Incident::Failover(None), Act::Notice(_, Notice::Promoted { .. })) => true,
-            (Incident::Failover(Some(node)), Act::Notice(successor, Notice::Promoted { over, .. })) => {
-                *successor == node || story.node(*over) == Some(node)
-            }
+            (
+                Incident::Failover(Some(node)),
+                Act::Notice(successor, Notice::Promoted { over, .. }),
+            ) => *successor == node || story.node(*over) == Some(node),
             (
                 Incident::SlotsLost(node),
                 Act::Notice(
@@ -193,8 +196,9 @@ impl Explainer<'_> {
             return Some(self.master_of(node, end).unwrap_or(node));
         }
         let view = self.view_before(self.hindsight.first.min(end));
-        let masters =
-            view.nodes().filter(|(_, node_view)| node_view.name().is_some_and(|it| node_view.owns_slots(it)));
+        let masters = view
+            .nodes()
+            .filter(|(_, node_view)| node_view.name().is_some_and(|it| node_view.owns_slots(it)));
         let time = |master: NodeNo| {
             let all = absences(self.story, master, self.hindsight.first.min(end)..end);
             let lengths = all.iter().map(|absence| absence.length(self.story.ended));

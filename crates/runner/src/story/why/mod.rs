@@ -10,22 +10,22 @@ mod chain;
 mod claim;
 mod incident;
 mod loss;
+mod natural_language;
 mod no_failover;
 mod outage;
-mod natural_language;
-mod suggestions;
 mod question;
 mod reason;
 mod subject;
+mod suggestions;
 mod target;
 mod votes;
 
 pub use chain::Reason;
 pub use incident::Incident;
 pub(in crate::story) use loss::describe_loss;
-pub use suggestions::{Prompt, prompts};
 pub use question::{FORMS, Question};
 pub use subject::Subject;
+pub use suggestions::{Prompt, prompts};
 
 use std::collections::BTreeMap;
 
@@ -33,7 +33,9 @@ use crate::story::narration::Names;
 use crate::story::timeline::annotations::Hindsight;
 use crate::story::why::chain::Chain;
 use crate::story::why::no_failover::Blocker;
-use crate::story::why::target::{ConditionInterval, obstacles, similar, intervals, triggering_event};
+use crate::story::why::target::{
+    ConditionInterval, intervals, obstacles, similar, triggering_event,
+};
 use crate::story::{Act, Causes, Story, StoryEvent};
 use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
@@ -110,8 +112,9 @@ pub fn answer(
             match violations.clone().find(|violation| violation.invariant == *invariant) {
                 Some(violation) => Ok(explainer.violated(violation)),
                 None => {
-                    let broken: Vec<String> =
-                        violations.map(|violation| format!("`broken {}`", violation.invariant)).collect();
+                    let broken: Vec<String> = violations
+                        .map(|violation| format!("`broken {}`", violation.invariant))
+                        .collect();
                     let hint = match broken.is_empty() {
                         true => "no invariant was violated in this run".to_owned(),
                         false => format!("you can ask about: {}", broken.join(", ")),
@@ -169,7 +172,9 @@ impl<'s> Explainer<'s> {
                     .or(matching.clone().next_back())
             }
         };
-        let Some(interval) = selected else { return Err(self.never(subject, at, matching.clone().next())) };
+        let Some(interval) = selected else {
+            return Err(self.never(subject, at, matching.clone().next()));
+        };
         Ok(self.of_interval(subject, interval))
     }
 
@@ -184,7 +189,8 @@ impl<'s> Explainer<'s> {
         if let Some(Blocker { because, events: turns }) = self.lost_master(subject, interval) {
             let mut answer = self.answer(self.claim(subject, false), &turns);
             answer.because = because;
-            answer.from = interval.events_before.map(|_| interval.from).filter(|&from| from > self.zero);
+            answer.from =
+                interval.events_before.map(|_| interval.from).filter(|&from| from > self.zero);
             answer.to = interval.to;
             answer.notes = self.notes(&turns, interval);
             return Ok(answer);
@@ -196,7 +202,8 @@ impl<'s> Explainer<'s> {
         let Blocker { because, events: targets } = self.obstacle(subject, interval);
         let obstacle = because.or_else(|| self.too_few(&targets)).or_else(|| self.rival(&targets));
         let next = intervals.iter().find(|next| Some(next.from) == interval.to);
-        let change = next.and_then(|next| triggering_event(self, subject, next, next.events_before?));
+        let change =
+            next.and_then(|next| triggering_event(self, subject, next, next.events_before?));
         let mut answer = match change {
             // Nothing blocked it; it simply had not happened yet.
             Some(change) if obstacle.is_none() && self.are_suspicions(&targets) => {
@@ -211,7 +218,8 @@ impl<'s> Explainer<'s> {
 
     /// Returns true if the interval started with or after the first fault or command.
     fn has_begun(&self, interval: &ConditionInterval) -> bool {
-        interval.from >= self.zero && interval.events_before.is_some_and(|events| events > self.hindsight.first)
+        interval.from >= self.zero
+            && interval.events_before.is_some_and(|events| events > self.hindsight.first)
     }
 
     /// Returns what prevented the subject from becoming true during the interval.
@@ -220,9 +228,8 @@ impl<'s> Explainer<'s> {
         let end = self.story.turns.partition_point(|event| event.at <= until);
         let found = match subject {
             Subject::Condition(condition) if interval.to.is_none() => match condition {
-                Condition::Sees(_, successor, PeerStatus::Master) | Condition::SlotOwner(_, Some(successor)) => {
-                    self.no_failover(*successor, end)
-                }
+                Condition::Sees(_, successor, PeerStatus::Master)
+                | Condition::SlotOwner(_, Some(successor)) => self.no_failover(*successor, end),
                 Condition::Sees(_, whom, PeerStatus::Fail) => Some(self.no_failure(*whom, end)),
                 _ => None,
             },
@@ -233,7 +240,9 @@ impl<'s> Explainer<'s> {
 
     /// Explains why an interval started.
     fn of_interval(&self, subject: &Subject, interval: &ConditionInterval) -> Answer {
-        let event = interval.events_before.and_then(|event| triggering_event(self, subject, interval, event));
+        let event = interval
+            .events_before
+            .and_then(|event| triggering_event(self, subject, interval, event));
         let targets = match subject {
             Subject::Condition(Condition::Cluster(_)) => self.with_other_exits(event),
             _ => event.into_iter().collect(),
@@ -264,7 +273,8 @@ impl<'s> Explainer<'s> {
         for (at, entry) in events[..=event].iter().enumerate().filter(ends_or_begins) {
             last.insert(entry.act.node(), at);
         }
-        let mut ended: Vec<usize> = last.into_values().filter(|&at| events[at].act.ends()).collect();
+        let mut ended: Vec<usize> =
+            last.into_values().filter(|&at| events[at].act.ends()).collect();
         ended.sort_unstable();
         ended
     }
@@ -287,16 +297,22 @@ impl<'s> Explainer<'s> {
             (_, Some(_)) => {
                 (format!("{text} at that time"), format!("ask \"{question_text}\" to see why"))
             }
-            (_, None) => {
-                (format!("{text} throughout the run"), format!("ask \"{question_text}\" to see why"))
-            }
+            (_, None) => (
+                format!("{text} throughout the run"),
+                format!("ask \"{question_text}\" to see why"),
+            ),
         };
         NoAnswer { message, hint }
     }
 
     /// Builds the error for a "why" question about something that was never true, or not at the
     /// given time.
-    fn never(&self, subject: &Subject, at: Option<Time>, other: Option<&ConditionInterval>) -> NoAnswer {
+    fn never(
+        &self,
+        subject: &Subject,
+        at: Option<Time>,
+        other: Option<&ConditionInterval>,
+    ) -> NoAnswer {
         let text = self.claim(subject, false);
         match (at, other) {
             (Some(_), Some(spell)) => {
@@ -357,7 +373,9 @@ impl<'s> Explainer<'s> {
     fn violated(&self, violation: &Violation) -> Answer {
         let events = || self.story.turns.iter().enumerate();
         let is_about = |act: &Act| act.node().is_none_or(|node| violation.nodes.contains(&node));
-        let is_then = |event: &StoryEvent| violation.event != EventId::OUTSIDE && event.event == violation.event;
+        let is_then = |event: &StoryEvent| {
+            violation.event != EventId::OUTSIDE && event.event == violation.event
+        };
         let mut targets: Vec<usize> = events()
             .filter(|(_, event)| is_then(event) && is_about(&event.act))
             .map(|(at, _)| at)
@@ -365,10 +383,11 @@ impl<'s> Explainer<'s> {
         if targets.is_empty() {
             // The violation is a missing event. Explain why the affected nodes still refuse
             // clients, or else their last significant event.
-            let before = events().filter(|(_, event)| event.at <= violation.at && is_about(&event.act));
+            let before =
+                events().filter(|(_, event)| event.at <= violation.at && is_about(&event.act));
             let before = || before.clone().rev();
-            let state =
-                before().find(|(_, event)| matches!(event.act, Act::Notice(_, Notice::State { .. })));
+            let state = before()
+                .find(|(_, event)| matches!(event.act, Act::Notice(_, Notice::State { .. })));
             let refuses = state.filter(|(_, event)| {
                 matches!(event.act, Act::Notice(_, Notice::State { ok: false, .. }))
             });

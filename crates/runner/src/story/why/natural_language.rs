@@ -127,12 +127,16 @@ fn question(nodes: &[NodeNo], topics: &[QuestionTopic], is_negated: bool) -> Opt
     match (nodes, topics) {
         (
             &[node],
-            [QuestionTopic::Failure] | [QuestionTopic::Master | QuestionTopic::Replica, QuestionTopic::Failure],
+            [QuestionTopic::Failure]
+            | [QuestionTopic::Master | QuestionTopic::Replica, QuestionTopic::Failure],
         ) => happened(Incident::Failure(node)),
         (
             &[],
             [QuestionTopic::Failover]
-            | [QuestionTopic::Cluster | QuestionTopic::Master | QuestionTopic::Replica, QuestionTopic::Failover]
+            | [
+                QuestionTopic::Cluster | QuestionTopic::Master | QuestionTopic::Replica,
+                QuestionTopic::Failover,
+            ]
             | [QuestionTopic::Failover, QuestionTopic::Master | QuestionTopic::Replica]
             | [QuestionTopic::Replica, QuestionTopic::Failover, QuestionTopic::Master]
             | [QuestionTopic::Replica, QuestionTopic::Master],
@@ -147,7 +151,9 @@ fn question(nodes: &[NodeNo], topics: &[QuestionTopic], is_negated: bool) -> Opt
             | [QuestionTopic::Master | QuestionTopic::Replica, QuestionTopic::Failover]
             | [QuestionTopic::Failover, QuestionTopic::Master | QuestionTopic::Replica],
         ) => happened(Incident::Failover(Some(node))),
-        (&[node], [QuestionTopic::Loss, QuestionTopic::Slots]) => happened(Incident::SlotsLost(node)),
+        (&[node], [QuestionTopic::Loss, QuestionTopic::Slots]) => {
+            happened(Incident::SlotsLost(node))
+        }
         (&[] | &[_], [QuestionTopic::Migration, QuestionTopic::Failure]) if !is_negated => {
             Some(Question::Incident(Incident::FailedMigration(nodes.first().copied())))
         }
@@ -174,7 +180,8 @@ fn question(nodes: &[NodeNo], topics: &[QuestionTopic], is_negated: bool) -> Opt
         (&[], [QuestionTopic::Data]) if is_negated => Some(Question::Refusal),
         (
             &[node],
-            [QuestionTopic::Data, QuestionTopic::Refusal] | [QuestionTopic::Refusal, QuestionTopic::Data],
+            [QuestionTopic::Data, QuestionTopic::Refusal]
+            | [QuestionTopic::Refusal, QuestionTopic::Data],
         ) if !is_negated => Some(Question::Refused(node, String::new())),
         (&[node], [QuestionTopic::Service]) => ask(Condition::State(node, State::Ok), is_negated),
         (

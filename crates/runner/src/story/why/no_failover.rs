@@ -55,7 +55,8 @@ impl Explainer<'_> {
         let absence = candidacy.furthest()?;
         let declines = candidacy.view().node(successor).settings().replica_no_failover
             && !candidacy.failures(&absence).is_empty();
-        (declines || !candidacy.refusals(absence.start_event).is_empty()).then(|| candidacy.obstacle())
+        (declines || !candidacy.refusals(absence.start_event).is_empty())
+            .then(|| candidacy.obstacle())
     }
 
     fn candidacy(&self, replica: NodeNo, end: usize) -> Option<Candidacy<'_, '_>> {
@@ -69,12 +70,14 @@ impl Explainer<'_> {
     pub(super) fn why_not_replaced(&self, master: NodeNo, end: usize) -> (String, Blocker) {
         let replicas = self.replicas_of(master, end);
         let master_name = self.names.of_node(master);
-        let was_running =
-            |&node: &NodeNo| self.candidacy(node, end).is_some_and(|candidacy| candidacy.was_running());
+        let was_running = |&node: &NodeNo| {
+            self.candidacy(node, end).is_some_and(|candidacy| candidacy.was_running())
+        };
         let replica = replicas.iter().copied().find(was_running).or(replicas.first().copied());
         let obstacle = replica.and_then(|replica| self.no_failover(replica, end));
         let (Some(replica), Some(obstacle)) = (replica, obstacle) else {
-            let down_event = absences(self.story, master, 0..end).last().map(|absence| absence.start_event);
+            let down_event =
+                absences(self.story, master, 0..end).last().map(|absence| absence.start_event);
             let because = "it has no replicas".to_owned();
             let claim = format!("no replica replaces {master_name}");
             return (claim, Blocker::new(because, down_event.into_iter().collect()));
@@ -134,7 +137,8 @@ impl Candidacy<'_, '_> {
     /// Finds what blocked the failover. Only events up to the master's next absence are considered.
     fn obstacle(&self) -> Blocker {
         let absence = self.furthest();
-        let (since, end) = absence.map_or((self.begin, self.end), |absence| (absence.start_event, absence.next));
+        let (since, end) =
+            absence.map_or((self.begin, self.end), |absence| (absence.start_event, absence.next));
         let then = Candidacy { end, ..*self };
         let down = absence.and_then(|absence| then.down_with_master(&absence));
         if let Some(&first) = then.refusals(since).first().filter(|_| down.is_none()) {
@@ -144,12 +148,14 @@ impl Candidacy<'_, '_> {
             return rival;
         }
         let Some(absence) = absence else {
-            let text =
-                format!("its master {} never stopped replying", self.name_of(self.master));
+            let text = format!("its master {} never stopped replying", self.name_of(self.master));
             return Blocker::new(text, Vec::new());
         };
         if let Some(downtime) = down {
-            return Blocker::new("it was down too".to_owned(), vec![absence.start_event, downtime.start_event]);
+            return Blocker::new(
+                "it was down too".to_owned(),
+                vec![absence.start_event, downtime.start_event],
+            );
         }
         match then.failures(&absence).first() {
             None => then.not_failed(&absence),
@@ -174,7 +180,8 @@ impl Candidacy<'_, '_> {
     /// replica could request votes and lasting as long as the master's absence.
     fn down_with_master(&self, absence: &Absence) -> Option<Absence> {
         let story = self.explainer.story;
-        let timeout = self.explainer.view_before(absence.start_event).node(self.replica).node_timeout();
+        let timeout =
+            self.explainer.view_before(absence.start_event).node(self.replica).node_timeout();
         let is_too_old =
             |&at: &usize| matches!(story.turns[at].act, Act::Notice(_, Notice::DataTooOld { .. }));
         let latest = match self.failures(absence).is_empty() {
@@ -253,7 +260,9 @@ impl Candidacy<'_, '_> {
         let because = match absence.lasted(ended) {
             None if suspicions.is_empty() => {
                 let away = duration(ended.since(absence.from));
-                format!("{name} had been unreachable for only {away}, and the node timeout is {timeout}")
+                format!(
+                    "{name} had been unreachable for only {away}, and the node timeout is {timeout}"
+                )
             }
             None if masters.is_empty() => {
                 format!(
@@ -282,7 +291,8 @@ impl Candidacy<'_, '_> {
                     }
                     0 => "before any master flagged it as PFAIL".to_owned(),
                     count if count < needed => {
-                        let suspected = format!("only {count} of {all} masters had flagged it as PFAIL");
+                        let suspected =
+                            format!("only {count} of {all} masters had flagged it as PFAIL");
                         format!("when {suspected} and the quorum was {needed}")
                     }
                     _ => "before the masters had exchanged failure reports".to_owned(),
@@ -327,8 +337,11 @@ impl Candidacy<'_, '_> {
                 format!("{name} was back after {}, before the election started", duration(lasted));
             return Blocker::new(text, vec![cleared]);
         }
-        let has_slots =
-            self.explainer.view_before(absence.start_event).node(self.replica).owns_slots(self.name);
+        let has_slots = self
+            .explainer
+            .view_before(absence.start_event)
+            .node(self.replica)
+            .owns_slots(self.name);
         if !has_slots {
             let text = format!("{name} had no slots, so there is nothing to take over");
             return Blocker::new(text, events(own.first().copied()));

@@ -30,7 +30,8 @@ impl Explainer<'_> {
         let Act::Notice(first, _) = self.story.turns[target].act else { return Vec::new() };
         let end = self.story.turns.len();
         let view = self.view_before(end);
-        let refuses = |&node: &NodeNo| view.node(node).is_responsive() && !view.node(node).state_ok();
+        let refuses =
+            |&node: &NodeNo| view.node(node).is_responsive() && !view.node(node).state_ok();
         // The first node to refuse clients may have recovered while others have not.
         let mut members = self.story.plan.roster.members();
         let node = Some(first).filter(refuses).or_else(|| members.find(refuses)).unwrap_or(first);
@@ -74,8 +75,9 @@ impl Explainer<'_> {
         );
         let (node, master, slots) = (name(node), name(master), slots_of(node_view, old));
         let new = view.node(successor);
-        let knows_new_epoch =
-            new.name().is_some_and(|successor| node_view.config_epoch_of(successor) == new.config_epoch());
+        let knows_new_epoch = new
+            .name()
+            .is_some_and(|successor| node_view.config_epoch_of(successor) == new.config_epoch());
         // A higher config epoch takes over every slot except those that the node is importing
         // (§5.8.3).
         Some(match knows_new_epoch {

@@ -11,7 +11,7 @@ use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_scenario::condition::{self, Condition, PeerStatus, State};
 use sim_scenario::diagnostic::{Diagnostic, Rejected, Topic};
-use sim_scenario::inquiry::{self, QueryTarget, ClientQuery, ReplyCheck};
+use sim_scenario::inquiry::{self, ClientQuery, QueryTarget, ReplyCheck};
 use sim_scenario::phrases;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::Source;
@@ -116,7 +116,8 @@ impl Question {
 fn not_understood(text: &str, word: &str, source: &Source, plan: &Plan) -> Option<Diagnostic> {
     let line = Line::new(text.to_owned(), 0..source.file().text.len(), source);
     let words = line.words().ok()?;
-    let found = words.into_iter().find(|candidate| candidate.text.to_lowercase().starts_with(word))?;
+    let found =
+        words.into_iter().find(|candidate| candidate.text.to_lowercase().starts_with(word))?;
     let found = Word { text: word.to_owned(), ..found };
     if word.starts_with(|first: char| first.is_ascii_digit()) {
         return words::node(&found, &plan.roster).err();

@@ -9,7 +9,7 @@ use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, FailEvidence, PromotionBasis, NodeRole, Suspicion};
+use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, PromotionBasis, Suspicion};
 use sim_store::id::NodeIx;
 use sim_store::rules::majority;
 
@@ -121,7 +121,8 @@ impl Explainer<'_> {
         let node = self.story.turns[event].act.node()?;
         // Skip back over the notices of state loaded from disk to find the start itself.
         let is_on_node = |at: &usize| self.story.turns[*at].act.node() == Some(node);
-        let start = (0..=event).rev().filter(is_on_node).find(|&at| !self.story.turns[at].is_found)?;
+        let start =
+            (0..=event).rev().filter(is_on_node).find(|&at| !self.story.turns[at].is_found)?;
         if !matches!(self.story.turns[start].act, Act::Started(..)) {
             return None;
         }
@@ -132,7 +133,9 @@ impl Explainer<'_> {
         let (node_view, name) = (view.node(node), self.names.of_node(node));
         let it = if claim.split(' ').next() == Some(name) { "it" } else { name };
         Some(match node_view.role() {
-            _ if node_view.voters().is_empty() => format!("{it} has just started and knows no other master"),
+            _ if node_view.voters().is_empty() => {
+                format!("{it} has just started and knows no other master")
+            }
             NodeRole::Master => {
                 format!("{it} has just started, and a master waits 2 s before serving")
             }
@@ -160,7 +163,8 @@ impl Explainer<'_> {
                 };
                 let mut events = chain.turns().iter().rev();
                 let reporters = events.find_map(|&event| counted(&self.story.turns[event]))?;
-                let (count, masters) = (self.story.named(reporters).len(), node_view().voters().len());
+                let (count, masters) =
+                    (self.story.named(reporters).len(), node_view().voters().len());
                 format!("{count} of {masters} masters could not reach it")
             }
             Notice::Pfail { about, why: Suspicion::Silent { allowed, .. } } => {
@@ -221,7 +225,9 @@ impl Explainer<'_> {
                 }
             }
             Notice::ElectionExpired { votes, needed, .. } => {
-                format!("{it} got only {votes} of the {needed} votes needed before the election timed out")
+                format!(
+                    "{it} got only {votes} of the {needed} votes needed before the election timed out"
+                )
             }
             _ => return None,
         })

@@ -5,7 +5,7 @@ use crate::story::why::addresses::MASTER_LINK;
 use crate::story::{Act, RecordingOptions, StoryEvent};
 use sim_node::effect::Notice;
 use sim_scenario::condition::Condition;
-use sim_scenario::inquiry::{QueryTarget, ClientQuery, ReplyCheck};
+use sim_scenario::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
 use sim_scenario::step::Step;
 
 /// A statement about the cluster that is either true or false at any time.

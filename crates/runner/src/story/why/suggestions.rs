@@ -54,7 +54,10 @@ pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
 
 impl Explainer<'_> {
     /// Builds a prompt for each event that `ask` accepts, skipping duplicate questions.
-    fn collect_prompts(&self, ask: impl Fn(usize, &Act) -> Option<(String, String)>) -> Vec<Prompt> {
+    fn collect_prompts(
+        &self,
+        ask: impl Fn(usize, &Act) -> Option<(String, String)>,
+    ) -> Vec<Prompt> {
         let mut found: Vec<Prompt> = Vec::new();
         for at in self.hindsight.first..self.story.turns.len() {
             let event = &self.story.turns[at];
@@ -101,10 +104,7 @@ impl Explainer<'_> {
                 }
                 // A restarted master initially refuses clients without emitting a state notice.
                 Act::Started(node, _) if has_slots(*node) => {
-                    format!(
-                        "{} restarts and initially refuses clients",
-                        self.names.of_node(*node)
-                    )
+                    format!("{} restarts and initially refuses clients", self.names.of_node(*node))
                 }
                 _ => return None,
             };
@@ -135,7 +135,8 @@ impl Explainer<'_> {
                 let view = self.view_before(self.hindsight.first.min(at));
                 let was_master = view.node(*node).role() == NodeRole::Master;
                 let name = self.names.of_node(*node);
-                let suggestion = (format!("{name} is a replica"), format!("why is {name} a replica?"));
+                let suggestion =
+                    (format!("{name} is a replica"), format!("why is {name} a replica?"));
                 was_master.then_some(suggestion)
             }
             _ => None,
@@ -172,8 +173,9 @@ impl Explainer<'_> {
     fn not_replaced(&self) -> Vec<Prompt> {
         let (story, first) = (self.story, self.hindsight.first);
         let view = self.view_before(first);
-        let masters =
-            view.nodes().filter(|(_, node_view)| node_view.name().is_some_and(|it| node_view.owns_slots(it)));
+        let masters = view
+            .nodes()
+            .filter(|(_, node_view)| node_view.name().is_some_and(|it| node_view.owns_slots(it)));
         let ask = |(master, node_view): (_, &sim_engine::world::view::NodeView)| {
             let has_failed = story.turns[first..].iter().any(|event| match event.act {
                 Act::Notice(_, Notice::Fail { about, .. }) => Some(about) == node_view.name(),

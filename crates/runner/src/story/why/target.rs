@@ -51,14 +51,17 @@ pub(super) fn triggering_event(
 ) -> Option<usize> {
     let story = explainer.story;
     let fits = |at: &usize| match subject {
-        Subject::Condition(condition) => could_cause(story, condition, interval.holds, &story.turns[*at]),
+        Subject::Condition(condition) => {
+            could_cause(story, condition, interval.holds, &story.turns[*at])
+        }
         Subject::Reply(inquiry) => explainer.may_change(inquiry, &story.turns[*at]),
     };
     let at = |event: &usize| story.turns[*event].at;
     let now = (0..events).rev().take_while(|event| at(event) == interval.from).find(fits);
     let may_lag = matches!(subject, Subject::Condition(_));
     let soon = || {
-        let mut soon = (events..story.turns.len()).take_while(|it| at(it) <= interval.from + MAX_SAVE_DELAY);
+        let mut soon =
+            (events..story.turns.len()).take_while(|it| at(it) <= interval.from + MAX_SAVE_DELAY);
         soon.find(|event| may_lag && fits(event))
     };
     let before = || (0..events).rev().find(fits);
@@ -75,12 +78,16 @@ fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &St
         (Condition::Every(each) | Condition::Each(each), _) => {
             each.iter().any(|(_, inner)| could_cause(story, inner, holds, event))
         }
-        (Condition::All(parts), _) => parts.iter().any(|part| could_cause(story, part, holds, event)),
+        (Condition::All(parts), _) => {
+            parts.iter().any(|part| could_cause(story, part, holds, event))
+        }
         (Condition::RangeOwner(from, to, _), Act::Notice(_, Notice::Slots { first, last, .. })) => {
             first <= to && from <= last
         }
         (Condition::Running(node, runs), act) => match act {
-            Act::Started(actor, _) | Act::Fault(Fault::Resume(actor)) => actor == node && *runs == holds,
+            Act::Started(actor, _) | Act::Fault(Fault::Resume(actor)) => {
+                actor == node && *runs == holds
+            }
             Act::Notice(actor, Notice::Serving) => actor == node && *runs == holds,
             Act::Crashed(who) | Act::Ended(who, _) | Act::Fault(Fault::Pause(who)) => {
                 who == node && *runs != holds
@@ -123,9 +130,10 @@ fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &St
             (Notice::Known(about) | Notice::Stranger(about), PeerStatus::Unknown) => {
                 !holds && is(*about, *whom)
             }
-            (Notice::Known(about) | Notice::Stranger(about), PeerStatus::Ok | PeerStatus::Handshake) => {
-                is(*about, *whom)
-            }
+            (
+                Notice::Known(about) | Notice::Stranger(about),
+                PeerStatus::Ok | PeerStatus::Handshake,
+            ) => is(*about, *whom),
             (Notice::Forgotten(about), _) => {
                 is(*about, *whom) && holds == (*status == PeerStatus::Unknown)
             }
@@ -173,7 +181,8 @@ pub(super) fn obstacles(explainer: &Explainer<'_>, subject: &Subject, until: Tim
         })
     };
     let down_event = |it: NodeNo| {
-        let is_process_event = |event: &&StoryEvent| event.act.node() == Some(it) && event.act.ends_or_begins();
+        let is_process_event =
+            |event: &&StoryEvent| event.act.node() == Some(it) && event.act.ends_or_begins();
         let last = story.turns[..end].iter().rfind(is_process_event);
         last.filter(|event| !matches!(event.act, Act::Started(..)))
             .and_then(|gone| story.turns.iter().position(|event| std::ptr::eq(event, gone)))
@@ -186,7 +195,8 @@ pub(super) fn obstacles(explainer: &Explainer<'_>, subject: &Subject, until: Tim
         (begin..end).filter(|&at| is_match(&story.turns[at])).collect()
     };
     match condition {
-        Condition::Sees(_, successor, PeerStatus::Master) | Condition::SlotOwner(_, Some(successor)) => {
+        Condition::Sees(_, successor, PeerStatus::Master)
+        | Condition::SlotOwner(_, Some(successor)) => {
             if let Some(gone) = down_event(*successor) {
                 return vec![gone];
             }

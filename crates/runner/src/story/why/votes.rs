@@ -2,7 +2,7 @@
 
 use crate::story::Act;
 use crate::story::narration::verb;
-use crate::story::why::no_failover::{Candidacy, Blocker};
+use crate::story::why::no_failover::{Blocker, Candidacy};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
@@ -37,7 +37,10 @@ impl Candidacy<'_, '_> {
             let count = format!("it got only {votes} of the {needed} votes needed");
             match unreached.is_empty() || !denials.is_empty() {
                 true => count,
-                false => format!("{count}: {} did not receive its request", self.explainer.names.list(&unreached)),
+                false => format!(
+                    "{count}: {} did not receive its request",
+                    self.explainer.names.list(&unreached)
+                ),
             }
         };
         Blocker::new(because, denials.into_iter().chain([at]).collect())
@@ -63,7 +66,9 @@ impl Candidacy<'_, '_> {
         match idle.len() {
             0 => {
                 let (are, all) = (verb(left, "is", "are"), me.voters().len());
-                format!("only {left} of {all} masters {are} left to vote, and the quorum is {needed}")
+                format!(
+                    "only {left} of {all} masters {are} left to vote, and the quorum is {needed}"
+                )
             }
             1 => format!("{list} has no slots, and only masters with slots vote"),
             _ => format!("{list} have no slots, and only masters with slots vote"),

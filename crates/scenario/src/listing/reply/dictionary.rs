@@ -2,7 +2,7 @@
 //! fields.
 
 use crate::listing::ListingErrorKind;
-use crate::listing::entry::{self, ListedEntry, ListedOpenSlot, EntryError};
+use crate::listing::entry::{self, EntryError, ListedEntry, ListedOpenSlot};
 use crate::listing::lines::TextWord;
 use crate::listing::reply::{ReplyCursor, truncated};
 use sim_store::slot::{Slot, SlotSet};
@@ -34,17 +34,19 @@ fn node(reply: &mut ReplyCursor<'_, '_>) -> Result<ListedEntry, EntryError> {
                     return truncated(key.span(), "a value for this field");
                 };
                 end = value.span();
-                let read =
-                    || reply.ids.read(value.text).map_err(|problem| (problem, value.span()));
+                let read = || reply.ids.read(value.text).map_err(|problem| (problem, value.span()));
                 match key.text {
                     "node_id" => id = Some(read()?),
                     "master_id" if value.text != "-" => master = Some(read()?),
                     "flags" => {
                         flags = Some(
-                            entry::flags(value.text).ok_or((ListingErrorKind::NoFlags, value.span()))?,
+                            entry::flags(value.text)
+                                .ok_or((ListingErrorKind::NoFlags, value.span()))?,
                         )
                     }
-                    "epoch" => epoch = value.number().ok_or((ListingErrorKind::NoNumber, value.span()))?,
+                    "epoch" => {
+                        epoch = value.number().ok_or((ListingErrorKind::NoNumber, value.span()))?
+                    }
                     "hostname" => host_name = Some(value.text).filter(|name| !name.is_empty()),
                     _ => {}
                 }

@@ -3,7 +3,7 @@
 //! timestamp.
 
 use crate::listing::ListingErrorKind;
-use crate::listing::entry::{ListedEntry, EntryError};
+use crate::listing::entry::{EntryError, ListedEntry};
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::TextLine;
 use crate::listing::reply::{ReplyForm, shards};
@@ -58,7 +58,10 @@ pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntr
             let words = parts(TextLine { text: &node.text[..end], ..node }, " ");
             if words.len() != FIELDS.len() {
                 let end = node.at + end;
-                return Err((ListingErrorKind::CutOff("the remaining fields of the node"), end..end));
+                return Err((
+                    ListingErrorKind::CutOff("the remaining fields of the node"),
+                    end..end,
+                ));
             }
             let values = words.iter().map(|word| ListedValue::new(word.text, word.at));
             let fields: Vec<_> = FIELDS.into_iter().zip(values).collect();

@@ -1,7 +1,7 @@
 //! Parses CLUSTER SHARDS, which lists each shard's slots and the fields of its nodes.
 
 use crate::listing::ListingErrorKind;
-use crate::listing::entry::{ListedEntry, ListedFlags, ListedHealth, EntryError};
+use crate::listing::entry::{EntryError, ListedEntry, ListedFlags, ListedHealth};
 use crate::listing::host::ListedHost;
 use crate::listing::ids::ListedIds;
 use crate::listing::reply::{ReplyCursor, truncated};
@@ -88,7 +88,9 @@ fn node<'t>(reply: &mut ReplyCursor<'_, 't>) -> Result<Option<ShardMember<'t>>, 
             fields.push((key.text, ListedValue { text: "", ..key }));
             continue;
         }
-        let Some(value) = reply.next() else { return truncated(key.span(), "a value for this field") };
+        let Some(value) = reply.next() else {
+            return truncated(key.span(), "a value for this field");
+        };
         fields.push((key.text, value));
     }
     if matches!(&fields[..], [("id", _)]) {
@@ -107,7 +109,8 @@ pub(super) fn member<'t>(
     };
     let (first, last) = (first.1, last.1);
     let value = |name: &str| fields.iter().find(|(key, _)| *key == name).map(|(_, value)| *value);
-    let must = |name: &str, missing| value(name).map_or_else(|| truncated(last.span(), missing), Ok);
+    let must =
+        |name: &str, missing| value(name).map_or_else(|| truncated(last.span(), missing), Ok);
     let id = must("id", "the node ID")?;
     let role = must("role", "the node's role")?;
     let is_open = |port: &ListedValue<'_>| port.text != "0";

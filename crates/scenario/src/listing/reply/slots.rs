@@ -2,12 +2,12 @@
 
 use indexmap::IndexMap;
 
-use crate::listing::entry::{ListedEntry, ListedFlags, EntryError};
+use crate::listing::entry::{EntryError, ListedEntry, ListedFlags};
 use crate::listing::host::ListedHost;
 use crate::listing::lines::TextWord;
 use crate::listing::reply::{ReplyCursor, truncated};
 use crate::listing::values::ListedValue;
-use crate::listing::{TextRange, ListingErrorKind};
+use crate::listing::{ListingErrorKind, TextRange};
 use crate::listing::{entry, ids};
 use sim_store::id::NodeId;
 use sim_store::slot::{Slot, SlotSet};
@@ -130,7 +130,8 @@ fn identity(reply: &mut ReplyCursor<'_, '_>) -> Result<Option<Identity>, EntryEr
     };
     let Some(port) = port else { return truncated(host.span(), "the node's port") };
     let number = port.number().ok_or((ListingErrorKind::NoNumber, port.span()))?;
-    let known = ListedHost::read(host.text).map_err(|()| (ListingErrorKind::NoAddress, host.span()))?;
+    let known =
+        ListedHost::read(host.text).map_err(|()| (ListingErrorKind::NoAddress, host.span()))?;
     // redis-py omits IDs, in which case a number starts the next range.
     let next = reply.peek().filter(|value| value.number::<u64>().is_none());
     let next = next.and_then(|value| Some((reply.ids.read(value.text).ok()?, value)));

@@ -115,13 +115,17 @@ impl Builder<'_, '_> {
                     let message = format!("no node is on host `{}`", host.value);
                     let span = self.reader.inside_quotes(&host.span);
                     let error = Diagnostic::new(message, span, "not in the listing");
-                    self.reader
-                        .report(error.hint("use an address from the listing, or a prefix such as `10.0.1.*`"));
+                    self.reader.report(
+                        error.hint(
+                            "use an address from the listing, or a prefix such as `10.0.1.*`",
+                        ),
+                    );
                 }
                 for number in on_host.filter_map(|node| numbers.get(&node.id)) {
                     if let Some(first) = taken.insert(*number, host.span.clone()) {
                         let message = format!("node {} is in two zones", self.roster.name(*number));
-                        let error = Diagnostic::new(message, host.span.clone(), "assigned again here");
+                        let error =
+                            Diagnostic::new(message, host.span.clone(), "assigned again here");
                         self.reader.report(error.see(first, "first assigned here"));
                         return;
                     }
@@ -166,7 +170,10 @@ pub(in crate::plan) fn span_in(text: &Located<String>, part: &TextRange) -> Byte
 }
 
 /// Converts the errors in a listing to diagnostics.
-pub(crate) fn listing_diagnostics(text: &Located<String>, errors: Vec<ListingError>) -> Vec<Diagnostic> {
+pub(crate) fn listing_diagnostics(
+    text: &Located<String>,
+    errors: Vec<ListingError>,
+) -> Vec<Diagnostic> {
     errors.into_iter().map(|error| diagnostic(text, error)).collect()
 }
 

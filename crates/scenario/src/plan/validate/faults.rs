@@ -102,11 +102,19 @@ impl ScriptCheck<'_> {
                 self.active_faults.copied.insert(node);
             }
             Fault::Restore(node) => {
-                self.must_not_run(node, step, "the disk can only be changed while the node is stopped");
+                self.must_not_run(
+                    node,
+                    step,
+                    "the disk can only be changed while the node is stopped",
+                );
                 self.must_be_copied(node, step);
             }
             Fault::LoseDisk(node) => {
-                self.must_not_run(node, step, "the disk can only be changed while the node is stopped");
+                self.must_not_run(
+                    node,
+                    step,
+                    "the disk can only be changed while the node is stopped",
+                );
             }
             _ => {}
         }
@@ -151,7 +159,8 @@ impl ScriptCheck<'_> {
             KnownStatus::NeverStarted | KnownStatus::Ended(_) | KnownStatus::Unknown => return,
         };
         let name = self.roster.name(node);
-        let mut error = Diagnostic::new(format!("node {name} is still running"), step.span.clone(), label);
+        let mut error =
+            Diagnostic::new(format!("node {name} is still running"), step.span.clone(), label);
         error.context.extend(since.map(|span| (span, "running since this step".to_owned())));
         self.errors.push(error.hint(format!("add `stop {name}` before this step")));
     }
@@ -164,7 +173,8 @@ impl ScriptCheck<'_> {
             _ => return,
         };
         let message = format!("node {} {problem}", self.roster.name(node));
-        let mut error = Diagnostic::new(message, step.span.clone(), "a crash point needs a running node");
+        let mut error =
+            Diagnostic::new(message, step.span.clone(), "a crash point needs a running node");
         error.context.extend(by.map(|span| (span, "because of this step".to_owned())));
         self.errors.push(error);
     }

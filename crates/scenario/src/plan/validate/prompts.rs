@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use crate::diagnostic::Diagnostic;
 use crate::plan::PlannedStep;
 use crate::plan::validate::{KnownStatus, ScriptCheck};
-use crate::step::{Command, CliRunMode, ProcessAction, RedisCli, Step};
+use crate::step::{CliRunMode, Command, ProcessAction, RedisCli, Step};
 use sim_engine::admin::initial_addresses;
 use sim_engine::admin::tools::resolve;
 use sim_engine::network::NodeNo;
@@ -103,7 +103,11 @@ pub(super) fn is_read_only(step: &PlannedStep) -> bool {
 ///
 /// # Errors
 /// Fails if an answer is missing or a line would never be read.
-pub(super) fn check(cli: &RedisCli, step: &PlannedStep, will_prompt: bool) -> Result<(), Diagnostic> {
+pub(super) fn check(
+    cli: &RedisCli,
+    step: &PlannedStep,
+    will_prompt: bool,
+) -> Result<(), Diagnostic> {
     let prompts = prompts(cli);
     // An aborted redis-cli may be killed before it prompts.
     let may_die = matches!(cli.manner, CliRunMode::Aborted(_));
@@ -113,7 +117,11 @@ pub(super) fn check(cli: &RedisCli, step: &PlannedStep, will_prompt: bool) -> Re
             let error = Diagnostic::new(message, step.span.clone(), prompts.questions);
             return Err(error.hint("provide it in the next step, such as \"> hello\""));
         }
-        let error = Diagnostic::new("missing answer to a redis-cli prompt", step.span.clone(), prompts.questions);
+        let error = Diagnostic::new(
+            "missing answer to a redis-cli prompt",
+            step.span.clone(),
+            prompts.questions,
+        );
         return Err(error.hint(
             "answer in the next step, such as \"> yes\", or pass an option such as `--cluster-yes`",
         ));
@@ -133,20 +141,26 @@ fn prompts(cli: &RedisCli) -> Prompts {
     match cli.cluster_command() {
         None if cli.is_session() => Prompts::any(),
         None if cli.reads_argument() => {
-            let questions = "with `-x`, redis-cli reads the last argument from its input".to_owned();
+            let questions =
+                "with `-x`, redis-cli reads the last argument from its input".to_owned();
             Prompts { will_prompt: true, max_lines: usize::MAX, questions }
         }
         Some("create") if has("--cluster-yes") => Prompts::none(),
-        Some("create") => {
-            Prompts { will_prompt: true, max_lines: 1, questions: "this command prompts for confirmation".to_owned() }
-        }
+        Some("create") => Prompts {
+            will_prompt: true,
+            max_lines: 1,
+            questions: "this command prompts for confirmation".to_owned(),
+        },
         Some("reshard") => {
             let open = RESHARD.iter().filter(|(option, _)| !has(option));
             let questions: Vec<&str> = open.map(|(_, question)| *question).collect();
             match questions.len() {
                 0 => Prompts::none(),
                 _ => {
-                    let questions = format!("this command prompts for {}", crate::suggest::join_list(&questions, "and"));
+                    let questions = format!(
+                        "this command prompts for {}",
+                        crate::suggest::join_list(&questions, "and")
+                    );
                     // An invalid answer repeats the prompt, so the number of lines is unbounded.
                     Prompts {
                         will_prompt: !has("--cluster-to") && !has("--cluster-from"),
@@ -163,7 +177,11 @@ fn prompts(cli: &RedisCli) -> Prompts {
 
 impl Prompts {
     fn none() -> Prompts {
-        Prompts { will_prompt: false, max_lines: 0, questions: "this command does not prompt for input".to_owned() }
+        Prompts {
+            will_prompt: false,
+            max_lines: 0,
+            questions: "this command does not prompt for input".to_owned(),
+        }
     }
 
     fn any() -> Prompts {

@@ -12,7 +12,7 @@ use crate::diagnostic::Diagnostic;
 use crate::plan::PlannedStep;
 use crate::plan::validate::{KnownStatus, ScriptCheck};
 use crate::roster::{DEFAULT_IP, Roster};
-use crate::step::{Command, CliRunMode, RedisCli, Step};
+use crate::step::{CliRunMode, Command, RedisCli, Step};
 use crate::suggest;
 use sim_engine::admin::tools::resolve;
 use sim_engine::admin::{Address, initial_addresses};
@@ -44,7 +44,12 @@ pub(super) struct KnownAddresses {
 impl KnownAddresses {
     pub(super) fn new(roster: &Roster) -> KnownAddresses {
         let nodes = roster.all().map(|node| (roster.address(node), node)).collect();
-        KnownAddresses { nodes, moved: BTreeMap::new(), unclear: false, connection_errors: BTreeMap::new() }
+        KnownAddresses {
+            nodes,
+            moved: BTreeMap::new(),
+            unclear: false,
+            connection_errors: BTreeMap::new(),
+        }
     }
 
     pub(super) fn forget(&mut self) {

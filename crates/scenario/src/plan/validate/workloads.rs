@@ -5,7 +5,7 @@ use crate::diagnostic::Diagnostic;
 use crate::plan::validate::{KnownStatus, ScriptCheck};
 use crate::plan::{PlannedStep, WorkloadPlan};
 use crate::source::ByteSpan;
-use crate::step::{WorkloadOperand as Operand, WorkloadAssertion as Question};
+use crate::step::{WorkloadAssertion as Question, WorkloadOperand as Operand};
 use crate::suggest;
 use sim_engine::network::Site;
 use sim_engine::workload::{Figure, Settings};
@@ -56,7 +56,8 @@ impl ScriptCheck<'_> {
         } else if let Site::Beside(node) = plan.settings.site
             && never(&self.status[node.index()])
         {
-            let message = format!("workload `{name}` is placed beside a node that was never started");
+            let message =
+                format!("workload `{name}` is placed beside a node that was never started");
             let node = self.roster.name(node);
             let error = Diagnostic::new(message, at, format!("{node} is not running"));
             self.errors.push(error.hint(format!("start the node first, with `start {node}`")));
@@ -122,7 +123,11 @@ impl ScriptCheck<'_> {
         }
         if self.workloads.runs[number] == WorkloadState::NotStarted {
             let message = format!("workload `{name}` was never started");
-            let error = Diagnostic::new(message, step.span.clone(), "this step needs the workload's results");
+            let error = Diagnostic::new(
+                message,
+                step.span.clone(),
+                "this step needs the workload's results",
+            );
             self.errors.push(error.hint(format!("add `start workload {name}` before this step")));
         }
     }

@@ -1,9 +1,9 @@
 //! Writes conditions and assertions on replies.
 
 use crate::condition::{
-    COMPARISONS, Condition, Operand, PREDICATES, PEER_STATUSES, STATES, PeerStatus, fields,
+    COMPARISONS, Condition, Operand, PEER_STATUSES, PREDICATES, PeerStatus, STATES, fields,
 };
-use crate::inquiry::{QueryTarget, ClientQuery, ReplyCheck};
+use crate::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
 use crate::roster::Roster;
 use crate::step::text::{name, names, word, word_for};
 use crate::words::ArgTemplate;

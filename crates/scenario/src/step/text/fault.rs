@@ -5,8 +5,8 @@ use crate::step::faults::{MESSAGES, REPLICATION};
 use crate::step::text::{UnwritableStep, groups, name, names, word_for};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
+use sim_engine::world::interception::{Interception, MessageMatch};
 use sim_engine::world::points::{Armed, DeathKind, Point};
-use sim_engine::world::interception::{MessageMatch, Interception};
 use sim_store::time::Span;
 
 /// Formats a list of faults as one step. The parameters come from the first fault, and the
@@ -87,7 +87,8 @@ fn fault_path(fault: &Fault) -> Result<(Site, Site), UnwritableStep> {
         Fault::Trap((from, to, _), _) | Fault::Release(from, to) => Some((from, to)),
         _ => None,
     };
-    path.map(|(from, to)| (from.into(), to.into())).ok_or_else(|| UnwritableStep::NoStep(fault.clone()))
+    path.map(|(from, to)| (from.into(), to.into()))
+        .ok_or_else(|| UnwritableStep::NoStep(fault.clone()))
 }
 
 /// Formats paths compactly, as in `7000 7001 -> 7002 and 7002 -> 7000 7001`.

@@ -4,8 +4,8 @@
 //! [`UnwritableStep`] is returned unless the result equals the original step. A line that the writer
 //! returns therefore always round-trips.
 
-mod fault;
 mod assertion;
+mod fault;
 mod renaming;
 mod schedule;
 mod short;

@@ -3,7 +3,7 @@
 use crate::condition::COMPARISONS;
 use crate::roster::Roster;
 use crate::step::text::{all_or, groups, name, names, word, word_for};
-use crate::step::{LetValue, Pattern, ProcessAction, Selector, WorkloadOperand, WorkloadAssertion};
+use crate::step::{LetValue, Pattern, ProcessAction, Selector, WorkloadAssertion, WorkloadOperand};
 use sim_engine::network::NodeNo;
 use sim_store::time::Span;
 

@@ -3,7 +3,7 @@
 use crate::roster::Roster;
 use crate::shell::Filter;
 use crate::step::text::{name, word};
-use crate::step::{Command, CliRunMode, RedisCli};
+use crate::step::{CliRunMode, Command, RedisCli};
 
 impl RedisCli {
     /// Creates a redis-cli invocation with these arguments, without input or pipes.

@@ -102,8 +102,9 @@ pub fn geodist(db: &mut Db<'_>) -> CommandResult {
 pub fn geohash(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let set = read(db, key)?;
-    let name =
-        |member: &Vec<u8>| position_of(set, member).map_or(Reply::Nil, |it| Reply::bulk(it.to_geohash_string()));
+    let name = |member: &Vec<u8>| {
+        position_of(set, member).map_or(Reply::Nil, |it| Reply::bulk(it.to_geohash_string()))
+    };
     Ok(Reply::Array(members.iter().map(name).collect()))
 }
 

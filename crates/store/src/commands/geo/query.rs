@@ -1,6 +1,6 @@
 //! Argument parsing for GEOSEARCH and GEORADIUS.
 
-use crate::commands::geo::{position_of, point, unit};
+use crate::commands::geo::{point, position_of, unit};
 use crate::commands::sorted_set::read;
 use crate::commands::{CommandError, Db};
 use crate::keys::geohash::{GeoPoint, GeoShape};
@@ -74,12 +74,14 @@ fn rectangle(words: &[Vec<u8>], release: Release) -> Result<(GeoShape, f64), Com
 fn member(db: &mut Db<'_>, source: usize, member: usize) -> Result<Option<GeoPoint>, CommandError> {
     let (key, member, release) = (db.key(source), db.arg(member), db.release);
     let Some(set) = read(db, key)? else { return Ok(None) };
-    position_of(Some(set), member).map(Some).ok_or_else(|| match NAMES_MISSING_MEMBER.is_in(release) {
-        true => CommandError::err(format_args!(
-            "member {} does not exist",
-            String::from_utf8_lossy(member)
-        )),
-        false => CommandError::fixed("ERR could not decode requested zset member"),
+    position_of(Some(set), member).map(Some).ok_or_else(|| {
+        match NAMES_MISSING_MEMBER.is_in(release) {
+            true => CommandError::err(format_args!(
+                "member {} does not exist",
+                String::from_utf8_lossy(member)
+            )),
+            false => CommandError::fixed("ERR could not decode requested zset member"),
+        }
     })
 }
 

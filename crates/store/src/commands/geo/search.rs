@@ -69,8 +69,7 @@ pub fn search(db: &mut Db<'_>, form: GeoForm) -> CommandResult {
         metres = unit;
     }
     // COUNT without ANY implies ASC, so that the nearest members are returned.
-    let order =
-        query.nearest_first.or((query.count.is_some() && !query.any).then_some(true));
+    let order = query.nearest_first.or((query.count.is_some() && !query.any).then_some(true));
     if let Some(nearest_first) = order {
         found.sort_by(|one, other| {
             let order = one.distance.total_cmp(&other.distance);

@@ -109,7 +109,11 @@ impl CombineArgs<'_> {
     }
 
     /// Computes the resulting sorted set.
-    fn evaluate(&self, db: &mut Db<'_>, combination: SetOperation) -> Result<SortedSet, CommandError> {
+    fn evaluate(
+        &self,
+        db: &mut Db<'_>,
+        combination: SetOperation,
+    ) -> Result<SortedSet, CommandError> {
         let mut sources = Vec::new();
         for (key, weight) in self.keys.iter().zip(&self.weights) {
             sources.push((source(db, key)?, *weight));

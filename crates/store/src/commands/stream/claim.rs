@@ -1,9 +1,9 @@
 //! XCLAIM and XAUTOCLAIM, which transfer pending entries to another consumer.
 
 use crate::commands::error::{CommandResult, integer, text};
-use crate::commands::stream::deliver::{xclaim_command, propagate_all};
+use crate::commands::stream::deliver::{propagate_all, xclaim_command};
 use crate::commands::stream::group::{group_mut, no_key_or_group};
-use crate::commands::stream::{bound, id, entry_reply, id_reply, write};
+use crate::commands::stream::{bound, entry_reply, id, id_reply, write};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::PendingItem;
@@ -160,7 +160,13 @@ pub fn xclaim(db: &mut Db<'_>) -> CommandResult {
         if let Some(group) = stream.groups.get_mut(claim.group).filter(|it| last_id > it.last_id) {
             group.last_id = last_id;
             let last_id = last_id.to_string();
-            propagated.push(args([b"XGROUP", &b"SETID"[..], claim.key, claim.group, last_id.as_bytes()]));
+            propagated.push(args([
+                b"XGROUP",
+                &b"SETID"[..],
+                claim.key,
+                claim.group,
+                last_id.as_bytes(),
+            ]));
         }
         for id in ids {
             if let Some(ClaimedItem::Shown(item)) = claim.apply(stream, id, &mut propagated) {
@@ -197,12 +203,15 @@ pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
     let group = group_mut(db, key, claim.group)?;
     let group = group.ok_or_else(|| no_key_or_group(claim.group, key.bytes))?;
     let ids = group.pending.range(start..).map(|(id, _)| *id);
-    let ids: Vec<StreamId> = ids.take(count.saturating_mul(ATTEMPTS_FACTOR).saturating_add(1)).collect();
+    let ids: Vec<StreamId> =
+        ids.take(count.saturating_mul(ATTEMPTS_FACTOR).saturating_add(1)).collect();
     let (mut propagated, mut found, mut deleted) = (Vec::new(), Vec::new(), Vec::new());
     let mut next = StreamId::default();
     if let Some(stream) = write(db, key)? {
         for (number, id) in ids.into_iter().enumerate() {
-            if found.len() + deleted.len() == count || number == count.saturating_mul(ATTEMPTS_FACTOR) {
+            if found.len() + deleted.len() == count
+                || number == count.saturating_mul(ATTEMPTS_FACTOR)
+            {
                 next = id;
                 break;
             }

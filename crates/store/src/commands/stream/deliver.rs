@@ -3,7 +3,7 @@
 use crate::commands::Db;
 use crate::commands::blocking::GroupReader;
 use crate::commands::stream::{entry_reply, id_reply};
-use crate::keys::stream::{StreamEntry, Stream, StreamId};
+use crate::keys::stream::{Stream, StreamEntry, StreamId};
 use crate::keys::stream_group::PendingItem;
 use crate::resp::{Args, args};
 use crate::resp3::Reply;
@@ -42,7 +42,8 @@ impl GroupRead<'_> {
         let is_served = !wants_new_entries || stream.entries_after(last_id).next().is_some();
         let is_known = is_served || EMPTY_READ_CREATES_CONSUMER.is_in(self.release);
         let group = stream.groups.get_mut(name).filter(|_| is_known);
-        let is_new = group.is_some_and(|group| group.touch_consumer(&self.reader.consumer, self.now));
+        let is_new =
+            group.is_some_and(|group| group.touch_consumer(&self.reader.consumer, self.now));
         let mut propagated = Vec::new();
         if is_new
             && (self.reader.no_ack || (!is_served && PROPAGATES_LAST_ID_ONCE.is_in(self.release)))
@@ -85,7 +86,13 @@ impl GroupRead<'_> {
             };
             let last_id =
                 if PROPAGATES_LAST_ID_ONCE.is_in(self.release) { old_id } else { item.id };
-            propagated.push(xclaim_command(self.key, &self.reader.group, item.id, &pending, last_id));
+            propagated.push(xclaim_command(
+                self.key,
+                &self.reader.group,
+                item.id,
+                &pending,
+                last_id,
+            ));
             group.deliver(item.id, pending);
         }
         if self.reader.no_ack || propagates_setid {

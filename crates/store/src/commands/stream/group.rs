@@ -145,8 +145,9 @@ fn destroy(db: &mut Db<'_>) -> CommandResult {
 
 fn create_consumer(db: &mut Db<'_>) -> CommandResult {
     let (key, group, name, now) = (db.key(2), db.arg(3), db.arg(4), db.now);
-    let is_new = group_mut(db, key, group)?
-        .is_some_and(|group| !group.consumers.contains_key(name) && group.touch_consumer(name, now));
+    let is_new = group_mut(db, key, group)?.is_some_and(|group| {
+        !group.consumers.contains_key(name) && group.touch_consumer(name, now)
+    });
     db.changed(&key, usize::from(is_new));
     Ok(Reply::Int(i64::from(is_new)))
 }

@@ -1,7 +1,7 @@
 //! The XINFO command.
 
 use crate::commands::stream::group::no_group;
-use crate::commands::stream::{read, entry_reply, id_reply};
+use crate::commands::stream::{entry_reply, id_reply, read};
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::{StreamConsumer, StreamGroup};

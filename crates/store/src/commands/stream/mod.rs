@@ -18,7 +18,7 @@ pub use read::{serve, xread, xreadgroup};
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::{CommandError, Db, Direction};
 use crate::keys::keyspace::{Key, Value};
-use crate::keys::stream::{StreamEntry, Stream, StreamId};
+use crate::keys::stream::{Stream, StreamEntry, StreamId};
 use crate::resp3::Reply;
 use crate::rules::Since;
 
@@ -71,9 +71,7 @@ pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     let (from, to) = (bound(db.arg(from), false)?, bound(db.arg(to), true)?);
     let count = match db.args.len() {
         4 => usize::MAX,
-        6 if db.is(4, "count") => {
-            usize::try_from(integer(db.arg(5))?.max(0)).unwrap_or(usize::MAX)
-        }
+        6 if db.is(4, "count") => usize::try_from(integer(db.arg(5))?.max(0)).unwrap_or(usize::MAX),
         _ => return Err(CommandError::SYNTAX),
     };
     let key = db.key(1);

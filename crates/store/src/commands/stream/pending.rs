@@ -2,7 +2,7 @@
 
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::stream::group::no_key_or_group;
-use crate::commands::stream::{bound, read, id_reply};
+use crate::commands::stream::{bound, id_reply, read};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::StreamId;
 use crate::keys::stream_group::StreamGroup;

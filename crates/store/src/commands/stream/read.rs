@@ -5,7 +5,7 @@ use crate::commands::blocking::{
 };
 use crate::commands::error::{integer, text};
 use crate::commands::stream::deliver::{GroupRead, propagate_all};
-use crate::commands::stream::{id, read, entry_reply};
+use crate::commands::stream::{entry_reply, id, read};
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::Value;
 use crate::keys::stream::{Stream, StreamId};
@@ -100,7 +100,10 @@ fn parse_args(db: &mut Db<'_>) -> Result<StreamRead, CommandError> {
     for (key, text) in keys.iter().zip(ids) {
         after.push(start(db, key, text, group.as_deref())?);
     }
-    Ok(StreamRead { blocks, reading: StreamReadRequest { until, keys: keys.to_vec(), after, count, group } })
+    Ok(StreamRead {
+        blocks,
+        reading: StreamReadRequest { until, keys: keys.to_vec(), after, count, group },
+    })
 }
 
 fn only_for_groups(is_group: bool, option: &str) -> Result<(), CommandError> {
@@ -185,7 +188,12 @@ pub fn serve(db: &mut Db<'_>, key: &[u8], reading: &StreamReadRequest) -> Option
     Some(Reply::PairedMap(reply.into()))
 }
 
-fn of_stream(stream: &Stream, key: &[u8], reading: &StreamReadRequest, at: usize) -> Option<[Reply; 2]> {
+fn of_stream(
+    stream: &Stream,
+    key: &[u8],
+    reading: &StreamReadRequest,
+    at: usize,
+) -> Option<[Reply; 2]> {
     let from = reading.after[at].next()?;
     let items: Vec<Reply> =
         stream.range(from, StreamId::MAX).take(reading.count).map(entry_reply).collect();
@@ -225,7 +233,11 @@ fn reserve_deliveries(db: &mut Db<'_>, reading: &StreamReadRequest) -> Result<()
 }
 
 /// Replies with the entries found. If there are none, a command with BLOCK waits for them.
-fn reply_or_block(db: &Db<'_>, found: Vec<[Reply; 2]>, wait: Option<StreamReadRequest>) -> BlockingOutcome {
+fn reply_or_block(
+    db: &Db<'_>,
+    found: Vec<[Reply; 2]>,
+    wait: Option<StreamReadRequest>,
+) -> BlockingOutcome {
     match wait {
         _ if !found.is_empty() => BlockingOutcome::Done(Reply::PairedMap(found.into_flattened())),
         Some(reading) => db.block(KeyWait::Stream(reading), Reply::NilArray),

@@ -5,16 +5,16 @@
 
 mod journal;
 mod key;
-mod slot_table;
 mod slot_keys;
+mod slot_table;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::keys::footprint::{self, Footprint, MemoryTally};
 use crate::keys::keyspace::journal::Journal;
-use crate::keys::keyspace::slot_table::SlotKeyTable;
 use crate::keys::keyspace::slot_keys::SlotKeys;
+use crate::keys::keyspace::slot_table::SlotKeyTable;
 use crate::keys::library::Libraries;
 use crate::keys::position::Position;
 use crate::keys::position::ReplicationId;

@@ -60,7 +60,11 @@ mod tests {
         let codes = [b"#!lua name=a\n".repeat(20), b"#!lua name=b\n".to_vec(), b"12".to_vec()];
         let bytes = dump_libraries(codes.iter().map(Vec::as_slice), 10);
         assert_eq!(restore_libraries(&bytes, 11), Ok(codes.to_vec()));
-        assert_eq!(restore_libraries(&bytes, 9), Err(RestoreError::Footer), "the payload version is too new");
+        assert_eq!(
+            restore_libraries(&bytes, 9),
+            Err(RestoreError::Footer),
+            "the payload version is too new"
+        );
         assert_eq!(restore_libraries(&bytes[1..], 11), Err(RestoreError::Footer));
         assert_eq!(restore_libraries(&dump_libraries([].into_iter(), 10), 10), Ok(Vec::new()));
     }

@@ -5,7 +5,7 @@ use super::read::RdbReader;
 use super::write::{length, string};
 use crate::keys::footprint::Footprint;
 use crate::keys::rdb::listpack;
-use crate::keys::stream::{StreamEntry, Stream, StreamId, StreamNode};
+use crate::keys::stream::{Stream, StreamEntry, StreamId, StreamNode};
 use crate::keys::stream_group::{PendingItem, StreamConsumer, StreamGroup};
 use crate::text::number;
 use crate::time::Millis;
@@ -154,7 +154,11 @@ fn read_group(reader: &mut RdbReader<'_>) -> Option<StreamGroup> {
 }
 
 /// Reads a node's live entries, and returns them with the entry count including deleted ones.
-fn read_node(reader: &mut RdbReader<'_>, key: &[u8], bytes: &[u8]) -> Option<(Vec<StreamEntry>, usize)> {
+fn read_node(
+    reader: &mut RdbReader<'_>,
+    key: &[u8],
+    bytes: &[u8],
+) -> Option<(Vec<StreamEntry>, usize)> {
     let master = StreamId::of_bytes(key)?;
     let mut elements = listpack::read(bytes)?.into_iter();
     let count = integer_of(&mut elements)?.checked_add(integer_of(&mut elements)?)?;

@@ -34,7 +34,8 @@ mod tests {
     #[test]
     fn rival_is_a_replica_of_another_shard() {
         let drawn = |masters, percent| {
-            let (mut rivals, nodes) = (RivalPicker::new(Seed(1), percent), CaseNodes::new(masters, 1));
+            let (mut rivals, nodes) =
+                (RivalPicker::new(Seed(1), percent), CaseNodes::new(masters, 1));
             let all = (0..50).filter_map(|_| rivals.pick(&nodes, 0));
             Vec::from_iter(all.collect::<std::collections::BTreeSet<u32>>())
         };

@@ -1,7 +1,7 @@
 //! Generates steps that add and remove cluster nodes.
 
-use crate::fuzz::generate::schedule::ScheduleBuilder;
 use crate::fuzz::generate::pick;
+use crate::fuzz::generate::schedule::ScheduleBuilder;
 use sim_scenario::argv;
 use sim_scenario::step::{ProcessAction, RedisCli};
 use sim_store::time::Span;
@@ -16,7 +16,11 @@ const FORGOTTEN: Span = Span::secs(4);
 impl ScheduleBuilder<'_> {
     /// Adds a replica to the original master of the current shard.
     pub(super) fn add_replica(&mut self) {
-        self.add_node(argv!["--cluster-slave", "--cluster-master-id", self.nodes.id_of(self.shard)]);
+        self.add_node(argv![
+            "--cluster-slave",
+            "--cluster-master-id",
+            self.nodes.id_of(self.shard)
+        ]);
     }
 
     /// Adds a master and, once it has joined, moves some of the current shard's slots to it.

@@ -5,22 +5,22 @@
 //! shard within a second, so half of the steps closely follow the previous step and target its
 //! shard.
 
-mod nodes;
-mod schedule;
+mod concurrent_elections;
 mod members;
 mod moves;
+mod nodes;
 mod restarts;
-mod concurrent_elections;
+mod schedule;
 mod settings;
 
 pub(super) use crate::fuzz::generate::nodes::{FIRST_PORT, id as id_of_added, is_outsider};
 pub(super) use crate::fuzz::generate::schedule::requests_before_a_move;
 
-use crate::fuzz::generate::nodes::CaseNodes;
-use crate::fuzz::generate::schedule::ScheduleBuilder;
-use crate::fuzz::generate::moves::MoveCommand;
-use crate::fuzz::generate::restarts::Upgrade;
 use crate::fuzz::generate::concurrent_elections::RivalPicker;
+use crate::fuzz::generate::moves::MoveCommand;
+use crate::fuzz::generate::nodes::CaseNodes;
+use crate::fuzz::generate::restarts::Upgrade;
+use crate::fuzz::generate::schedule::ScheduleBuilder;
 use crate::fuzz::kind::FaultKind;
 use crate::fuzz::profile::Profile;
 use sim_engine::invariants::Invariant;
@@ -63,7 +63,9 @@ pub struct BaseScenario {
 /// The reason why a scenario cannot be used as the base for fuzzing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidBaseScenario {
-    #[error("test cases start from a healthy cluster; add a `[cluster]` table with `formed = true`")]
+    #[error(
+        "test cases start from a healthy cluster; add a `[cluster]` table with `formed = true`"
+    )]
     NotFormed,
     #[error("the cluster must have at least two nodes")]
     Alone,
@@ -162,7 +164,8 @@ impl TestCase {
     pub(super) fn into_file(self) -> ScenarioFile {
         let TestCase { mut settings, steps } = self;
         if let Ok(Plan { roster, .. }) = sim_scenario::load_settings(settings.clone()) {
-            let line = |step: &TimedStep| step.line(&roster).unwrap_or_else(UnwritableStep::into_line);
+            let line =
+                |step: &TimedStep| step.line(&roster).unwrap_or_else(UnwritableStep::into_line);
             settings.script.value.steps = steps.iter().map(line).collect::<ScriptTable>().steps;
         }
         settings
@@ -298,7 +301,8 @@ mod tests {
     fn generated_steps_match_the_loaded_file() {
         let text = "[cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\nversion = 'valkey-9.1'\n\
                     [[node]]\nport = 7006\n[[node]]\nport = 7001\nmember = true\n[script]\nsteps = []";
-        let base = BaseScenario::of(sim_scenario::parse("a", text.as_bytes(), &[]).unwrap()).unwrap();
+        let base =
+            BaseScenario::of(sim_scenario::parse("a", text.as_bytes(), &[]).unwrap()).unwrap();
         // Steps with placeholders hold dummy values until they run, so only their text is compared.
         let steps = |plan: Plan| -> Vec<_> {
             let steps = plan.steps.into_iter();

@@ -1,7 +1,7 @@
 //! Generates atomic slot migrations.
 
-use crate::fuzz::generate::schedule::ScheduleBuilder;
 use crate::fuzz::generate::pick;
+use crate::fuzz::generate::schedule::ScheduleBuilder;
 use sim_engine::world::Fault;
 use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_node::Milestone;
@@ -56,7 +56,8 @@ impl ScheduleBuilder<'_> {
         let Some(command) = self.moves.filter(|_| self.upgrade.is_none()) else { return };
         self.moves_slots = true;
         let (from, to) = (self.shard, self.other_master());
-        let Some(range) = sim_store::slot::split_evenly(self.nodes.masters as usize).nth(from as usize)
+        let Some(range) =
+            sim_store::slot::split_evenly(self.nodes.masters as usize).nth(from as usize)
         else {
             return;
         };

@@ -1,7 +1,7 @@
 //! Generates rolling restarts and upgrades.
 
-use crate::fuzz::generate::schedule::ScheduleBuilder;
 use crate::fuzz::generate::pick;
+use crate::fuzz::generate::schedule::ScheduleBuilder;
 use sim_scenario::argv;
 use sim_scenario::step::ProcessAction;
 use sim_store::rules::{Since, Version};
@@ -35,7 +35,8 @@ impl Upgrade {
         let product = |name| Version::named(name).map(Version::product);
         let is_common = Version::named(self.from)
             .is_some_and(|from| !FILES_DIVERGE_FROM_VALKEY.is_in(from.release()));
-        position(self.from) < position(self.to) && (product(self.from) == product(self.to) || is_common)
+        position(self.from) < position(self.to)
+            && (product(self.from) == product(self.to) || is_common)
     }
 }
 

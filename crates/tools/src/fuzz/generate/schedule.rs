@@ -2,16 +2,16 @@
 
 use std::num::NonZeroU32;
 
-use crate::fuzz::generate::nodes::CaseNodes;
-use crate::fuzz::generate::moves::MoveCommand;
 use crate::fuzz::generate::concurrent_elections::RivalPicker;
+use crate::fuzz::generate::moves::MoveCommand;
+use crate::fuzz::generate::nodes::CaseNodes;
 use crate::fuzz::generate::{Upgrade, pick};
 use crate::fuzz::kind::FaultKind;
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Delay;
 use sim_engine::world::Fault;
-use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_engine::world::interception::Interception;
+use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_node::wire::packet::MessageType::{
     self, AuthAck, AuthRequest, Fail, MfStart, Ping, Pong, Update,
 };
@@ -401,9 +401,15 @@ impl ScheduleBuilder<'_> {
             self.emit_for(lasts, self.process(Kill, node));
         }
         self.emit_for(lasts, self.process(Kill, other));
-        self.emit_later(ACTION_GAP, Fault::Move(self.nodes.number(other), self.nodes.address(node)));
+        self.emit_later(
+            ACTION_GAP,
+            Fault::Move(self.nodes.number(other), self.nodes.address(node)),
+        );
         if !is_replaced {
-            self.emit_later(ACTION_GAP, Fault::Move(self.nodes.number(node), self.nodes.address(other)));
+            self.emit_later(
+                ACTION_GAP,
+                Fault::Move(self.nodes.number(node), self.nodes.address(other)),
+            );
         }
     }
 

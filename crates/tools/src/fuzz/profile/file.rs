@@ -85,8 +85,7 @@ enum CountRange {
 pub(super) fn read(name: &str, bytes: &[u8]) -> Result<Profile, Box<Rejected>> {
     let schema = schemars::schema_for!(ProfileFile).into();
     let form = FileKind { schema: &schema, description: "the profile", if_empty: None };
-    let (file, source, mut errors) =
-        sim_scenario::tables::<ProfileFile>(name, bytes, &[], &form)?;
+    let (file, source, mut errors) = sim_scenario::tables::<ProfileFile>(name, bytes, &[], &form)?;
     let profile = ProfileReader { source: &source, errors: &mut errors }.profile(&file);
     if errors.is_empty() { Ok(profile) } else { sim_scenario::reject(source, errors) }
 }
@@ -162,7 +161,11 @@ impl ProfileReader<'_> {
         let range = |text: &str| {
             let SpanRange { low, high } = units::nonzero_span_range(text)?;
             let problem = format!("must be at most {}", units::human(TIMEOUT_MAX));
-            if high > TIMEOUT_MAX { Err(InvalidValue { problem, hint: None }) } else { Ok((low, high)) }
+            if high > TIMEOUT_MAX {
+                Err(InvalidValue { problem, hint: None })
+            } else {
+                Ok((low, high))
+            }
         };
         self.list(&mut profile.latencies, file.latencies.as_ref(), range);
         self.number(&mut profile.clients, file.clients.as_ref(), CLIENTS_MAX);
@@ -261,11 +264,7 @@ impl ProfileReader<'_> {
         let Some(Located { value: list, span }) = list else { return };
         if list.is_empty() {
             let label = "expected at least one value";
-            self.errors.push(Diagnostic::new(
-                "this list is empty",
-                span.clone(),
-                label,
-            ));
+            self.errors.push(Diagnostic::new("this list is empty", span.clone(), label));
         }
         *to = list.iter().filter_map(|item| self.check(read(&item.value), &item.span)).collect();
     }
@@ -340,10 +339,7 @@ mod tests {
             ("[settings]\nappendonly = [\"no\", \"maybe\"]", "invalid value `maybe`"),
             ("[settings]\nappendonly = \"no\"", "expected an array, found a string"),
             ("[settings]\nappendonly = []", "this list is empty"),
-            (
-                "[settings]\ncluster-node-timeout = [5]",
-                "use the `node-timeouts` key instead",
-            ),
+            ("[settings]\ncluster-node-timeout = [5]", "use the `node-timeouts` key instead"),
             ("[weights]\nkil = 3", "did you mean `kill`?"),
             (
                 "base = \"partitions\"\n[weights]\npartition = 0\nsplit = 0\nisolate = 0\none-way = 0\n\

@@ -6,7 +6,7 @@ mod settings;
 pub use settings::VariedSetting;
 
 use crate::fuzz::cause::RuleChange;
-use crate::fuzz::kind::{FaultSource, FaultKind};
+use crate::fuzz::kind::{FaultKind, FaultSource};
 use sim_scenario::diagnostic::Rejected;
 use sim_store::rules::Defect;
 use sim_store::time::Span;

@@ -1,8 +1,8 @@
 //! Shrinking passes that remove added nodes and reduce upgrades.
 
 use crate::fuzz::generate::{FIRST_PORT, id_of_added, is_outsider};
-use crate::fuzz::shrink::nodes::ClusterSize;
 use crate::fuzz::shrink::candidate::ParsedCase;
+use crate::fuzz::shrink::nodes::ClusterSize;
 use crate::fuzz::shrink::renumber;
 use sim_engine::network::NodeNo;
 use sim_scenario::file::ScenarioFile;
@@ -17,7 +17,8 @@ pub(super) fn fewer(plan: &ParsedCase) -> Vec<ParsedCase> {
         let mut settings = plan.settings.clone();
         settings.node.remove(index);
         let removed = nodes.first + number as u32;
-        let moved = |NodeNo(node)| (node != removed).then(|| NodeNo(node - u32::from(node > removed)));
+        let moved =
+            |NodeNo(node)| (node != removed).then(|| NodeNo(node - u32::from(node > removed)));
         renumber::with_settings(plan, settings, &moved, |entry| entry)
     });
     without.chain(nodes.compact_ports(plan)).chain(fewer_upgraded(plan)).collect()
@@ -57,7 +58,9 @@ impl ExtraNodes {
             }
             node.port = Located::new(port);
         }
-        (settings != plan.settings).then(|| renumber::with_settings(plan, settings, &Some, |entry| entry)).flatten()
+        (settings != plan.settings)
+            .then(|| renumber::with_settings(plan, settings, &Some, |entry| entry))
+            .flatten()
     }
 }
 

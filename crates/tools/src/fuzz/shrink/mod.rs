@@ -24,10 +24,10 @@
 //! proposal order always wins, so the result is deterministic.
 
 mod added;
-mod settings;
-mod nodes;
 mod candidate;
+mod nodes;
 mod renumber;
+mod settings;
 mod times;
 
 use std::collections::BTreeMap;
@@ -74,7 +74,8 @@ pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
     let file = goal.with_some_seed(file)?;
     let needs_changed_rules =
         has_changed_rules(&file) && goal.passes_without(&file, trial::without_changed_rules);
-    let violated_at = trial::load(&file).ok().and_then(|plan| trial::violation_time(&plan, target)?);
+    let violated_at =
+        trial::load(&file).ok().and_then(|plan| trial::violation_time(&plan, target)?);
     let until = violated_at.map(|at| at + DEADLINE_SLACK);
     ShrinkGoal { until, needs_changed_rules, tried: &Mutex::default(), ..goal }.shrink(file)
 }
@@ -138,7 +139,8 @@ impl ShrinkGoal<'_> {
     /// Unmodified nodes can produce the same signature through an unrelated race.
     fn keeps_its_cause(self, file: &ScenarioFile) -> bool {
         self.passes_without(file, trial::without_defects)
-            && (!self.needs_changed_rules || self.passes_without(file, trial::without_changed_rules))
+            && (!self.needs_changed_rules
+                || self.passes_without(file, trial::without_changed_rules))
     }
 
     /// Returns true if `without` has nothing to remove, or if its result passes with a few seeds.
@@ -147,7 +149,8 @@ impl ShrinkGoal<'_> {
         file: &ScenarioFile,
         without: fn(&ScenarioFile) -> Option<ScenarioFile>,
     ) -> bool {
-        without(file).is_none_or(|baseline| !with_few_seeds(&baseline).any(|file| self.violates(&file)))
+        without(file)
+            .is_none_or(|baseline| !with_few_seeds(&baseline).any(|file| self.violates(&file)))
     }
 
     fn violates(self, file: &ScenarioFile) -> bool {
@@ -157,8 +160,8 @@ impl ShrinkGoal<'_> {
         known.unwrap_or_else(|| {
             // An invalid candidate counts as passing. `trial::breaks` also checks a full-length
             // run, because that is how `sim run` will replay the result.
-            let breaks =
-                trial::read(&text).is_ok_and(|plan| trial::violates(&plan, self.target, self.until));
+            let breaks = trial::read(&text)
+                .is_ok_and(|plan| trial::violates(&plan, self.target, self.until));
             tried().insert(text, breaks);
             breaks
         })

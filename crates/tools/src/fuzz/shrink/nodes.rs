@@ -8,7 +8,7 @@ use crate::fuzz::shrink::renumber;
 use sim_engine::network::NodeNo;
 use sim_scenario::file::ClusterTable;
 use sim_scenario::located::Located;
-use sim_scenario::step::{Command, Entry, CliRunMode, Step};
+use sim_scenario::step::{CliRunMode, Command, Entry, Step};
 
 /// With fewer than three masters, losing one leaves no majority for a failover. A smaller cluster
 /// could then trigger the same violation for a different reason.

@@ -8,8 +8,8 @@ use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 use sim_scenario::condition::{Condition, PeerStatus};
 use sim_scenario::file::ScenarioFile;
-use sim_scenario::inquiry::{QueryTarget, ClientQuery};
-use sim_scenario::step::{Command, ShownFile, Entry, LetValue, Pattern, Renaming, Selector, Step};
+use sim_scenario::inquiry::{ClientQuery, QueryTarget};
+use sim_scenario::step::{Command, Entry, LetValue, Pattern, Renaming, Selector, ShownFile, Step};
 
 /// Returns `plan` with new settings and its nodes renumbered by `moved`. `change` makes any further
 /// adjustment to each step. Returns `None` if the settings are invalid.
@@ -115,7 +115,8 @@ fn fault(fault: &Fault, nodes: &Renaming<'_>) -> Option<Fault> {
         Some(node) => nodes.node(node).map(Site::from),
         None => Some(*site),
     };
-    let paths = |paths: &[(Site, Site)]| non_empty(paths, |(from, to)| Some((site(from)?, site(to)?)));
+    let paths =
+        |paths: &[(Site, Site)]| non_empty(paths, |(from, to)| Some((site(from)?, site(to)?)));
     Some(match fault {
         Fault::Start(of) => Fault::Start(node(of)?),
         Fault::Kill(of) => Fault::Kill(node(of)?),

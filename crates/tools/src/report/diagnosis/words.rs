@@ -166,7 +166,10 @@ impl DiagnosisReport<'_> {
                         format!("If other nodes can still reach {them}, this is not an outage.")
                     }
                 };
-                format!("{} cannot reach {names} (flagged `fail?`). {then}", self.source_name(*asked))
+                format!(
+                    "{} cannot reach {names} (flagged `fail?`). {then}",
+                    self.source_name(*asked)
+                )
             }
             Problem::CutLink { asked, .. } => format!(
                 "{} cannot reach {names} (flagged `fail?`), but other nodes can, which points \
@@ -174,7 +177,10 @@ impl DiagnosisReport<'_> {
                 self.source_name(*asked)
             ),
             Problem::Stranger { asked, .. } => {
-                format!("{} is missing {names} from its node table, unlike other nodes.", self.source_name(*asked))
+                format!(
+                    "{} is missing {names} from its node table, unlike other nodes.",
+                    self.source_name(*asked)
+                )
             }
             Problem::OpenSlots(moves) => {
                 let one = moves.first().map(|it| (it.from, it.to));
@@ -185,7 +191,9 @@ impl DiagnosisReport<'_> {
                     Some((None, Some(to))) => format!(" to {}", name(to)),
                     _ => String::new(),
                 };
-                format!("The migration of {slots}{way} is unfinished, so clients may get extra redirects.")
+                format!(
+                    "The migration of {slots}{way} is unfinished, so clients may get extra redirects."
+                )
             }
             Problem::OneHost(host) => {
                 format!("All nodes are on host {host}: if it fails, the whole cluster goes down.")
@@ -210,10 +218,15 @@ impl DiagnosisReport<'_> {
                 )
             }
             Problem::NoReplica(_) => {
-                let (replica, fails) =
-                    if is_one { ("replica", "it fails") } else { ("replicas", "one of them fails") };
+                let (replica, fails) = if is_one {
+                    ("replica", "it fails")
+                } else {
+                    ("replicas", "one of them fails")
+                };
                 let running = if self.diagnosis.may_hide_replicas() { "running " } else { "" };
-                format!("{names} {has} no {running}{replica}: if {fails}, its slots become unavailable.")
+                format!(
+                    "{names} {has} no {running}{replica}: if {fails}, its slots become unavailable."
+                )
             }
             Problem::ReplicasOnItsHost(_) => {
                 format!(
@@ -265,8 +278,14 @@ impl DiagnosisReport<'_> {
         let names = self.names(ids);
         match unprotected.len() {
             0 => format!("{names} {is} down. No slots are affected."),
-            1 => format!("{names} {is} down, which leaves {} without a replica.", self.names(&unprotected)),
-            _ => format!("{names} {is} down, which leaves {} without replicas.", self.names(&unprotected)),
+            1 => format!(
+                "{names} {is} down, which leaves {} without a replica.",
+                self.names(&unprotected)
+            ),
+            _ => format!(
+                "{names} {is} down, which leaves {} without replicas.",
+                self.names(&unprotected)
+            ),
         }
     }
 
@@ -282,7 +301,8 @@ impl DiagnosisReport<'_> {
             return match finding.trouble {
                 Problem::OneHost(_) => String::new(),
                 Problem::CutLink { .. } => {
-                    "Check that the nodes can reach each other's bus ports (port + 10000).".to_owned()
+                    "Check that the nodes can reach each other's bus ports (port + 10000)."
+                        .to_owned()
                 }
                 _ => "None of the fixes tried in simulation resolved this.".to_owned(),
             };
@@ -321,21 +341,35 @@ impl DiagnosisReport<'_> {
                 );
             }
             (RemedyKind::Promote, _) => return format!("Restart {it}, or promote a replica:"),
-            (RemedyKind::Allow, _) => "If this is unintended, enable failover, and update redis.conf to match:",
-            (RemedyKind::Fix, _) => "Repair this with redis-cli:",
-            (RemedyKind::AddSlots, _) => "Assign the unowned slots to a master. This does not restore any lost keys:",
-            (RemedyKind::Meet, _) => "Connect the nodes with CLUSTER MEET:",
-            (RemedyKind::FailOver, _) => "Move masters to other hosts with a manual failover, which needs no downtime:",
-            (RemedyKind::Replicate, Problem::ReplicasOnItsHost(_)) => "Swap the masters of two replicas:",
-            (RemedyKind::Replicate, Problem::NoReplica(_)) => {
-                "Use spare nodes as replicas:"
+            (RemedyKind::Allow, _) => {
+                "If this is unintended, enable failover, and update redis.conf to match:"
             }
+            (RemedyKind::Fix, _) => "Repair this with redis-cli:",
+            (RemedyKind::AddSlots, _) => {
+                "Assign the unowned slots to a master. This does not restore any lost keys:"
+            }
+            (RemedyKind::Meet, _) => "Connect the nodes with CLUSTER MEET:",
+            (RemedyKind::FailOver, _) => {
+                "Move masters to other hosts with a manual failover, which needs no downtime:"
+            }
+            (RemedyKind::Replicate, Problem::ReplicasOnItsHost(_)) => {
+                "Swap the masters of two replicas:"
+            }
+            (RemedyKind::Replicate, Problem::NoReplica(_)) => "Use spare nodes as replicas:",
             (RemedyKind::Replicate, _) => return format!("Attach {it} to a master:"),
-            (RemedyKind::AddNode, _) => "Start an empty node on another host, and add it as a replica:",
-            (RemedyKind::Rebalance, Problem::FewMasters(_)) => "Rebalance slots onto the empty masters:",
+            (RemedyKind::AddNode, _) => {
+                "Start an empty node on another host, and add it as a replica:"
+            }
+            (RemedyKind::Rebalance, Problem::FewMasters(_)) => {
+                "Rebalance slots onto the empty masters:"
+            }
             (RemedyKind::Rebalance, _) => return format!("Rebalance slots onto {it}:"),
-            (RemedyKind::AddMaster, _) => "Start an empty node on another host, and move slots to it:",
-            (RemedyKind::Forget, _) => return format!("Remove {it} from every node with CLUSTER FORGET:"),
+            (RemedyKind::AddMaster, _) => {
+                "Start an empty node on another host, and move slots to it:"
+            }
+            (RemedyKind::Forget, _) => {
+                return format!("Remove {it} from every node with CLUSTER FORGET:");
+            }
         };
         text.to_owned()
     }

@@ -17,11 +17,7 @@ pub fn write(effects: &RuleEffects, out: &mut dyn io::Write) -> io::Result<()> {
         "{plans}, {} (each kind counted once per test case)",
         violation_count(*breaches)
     )?;
-    writeln!(
-        out,
-        "\n{:<34}{:>6}{:>7}  versions with this change",
-        "rule change", "fixed", "new"
-    )?;
+    writeln!(out, "\n{:<34}{:>6}{:>7}  versions with this change", "rule change", "fixed", "new")?;
     let matters = |effect: &&RuleEffect| effect.ended + effect.begun > 0;
     for RuleEffect { change, ended, begun } in effects.iter().filter(matters) {
         let versions = match change.versions()[..] {

@@ -32,7 +32,10 @@ impl ViolationExplanation {
         });
         let timeline = &Timeline::of(&story);
         let report = TimelineReport { story: &story, timeline, from: None, to: None };
-        ViolationExplanation { why: why.unwrap_or_default(), timeline: plain(|out| report.text(out)) }
+        ViolationExplanation {
+            why: why.unwrap_or_default(),
+            timeline: plain(|out| report.text(out)),
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Formats the results of a fuzzing campaign as text.
 
-mod explanation;
 pub mod effects;
+mod explanation;
 pub mod page;
 pub mod replay;
 
@@ -9,11 +9,11 @@ use std::io;
 use std::path::Path;
 
 use crate::fuzz::campaign::Finding;
-use crate::fuzz::cause::{ViolationCause, RuleChange};
+use crate::fuzz::cause::{RuleChange, ViolationCause};
+use crate::fuzz::coverage::RuleHit;
 use crate::fuzz::kind::FaultKind;
 use crate::fuzz::known::Weakness;
 use crate::fuzz::legacy;
-use crate::fuzz::coverage::RuleHit;
 use crate::fuzz::tally::Tally;
 use sim_engine::invariants;
 use sim_scenario::units::{human, plural};
@@ -156,7 +156,8 @@ fn origin(finding: &Finding) -> Vec<String> {
             std::iter::once(known).chain(weakness.ends.map(rule)).collect()
         }
         ViolationCause::Several(weaknesses) => {
-            let describe = |weakness: &&Weakness| format!("  {} ({})", weakness.name, weakness.link);
+            let describe =
+                |weakness: &&Weakness| format!("  {} ({})", weakness.name, weakness.link);
             let ends = weaknesses.iter().filter_map(|weakness| weakness.ends);
             let ends: Vec<String> = ends.map(|change| change.to_string()).collect();
             let known = "known: any one of these weaknesses can cause the violation".to_owned();
@@ -168,7 +169,9 @@ fn origin(finding: &Finding) -> Vec<String> {
             vec!["new: too rare to determine the cause".to_owned()]
         }
         ViolationCause::Unknown => vec!["new: no single rule change fixes it".to_owned()],
-        ViolationCause::Defect(defect) => vec![format!("caused by the injected defect `{}`", defect.name())],
+        ViolationCause::Defect(defect) => {
+            vec![format!("caused by the injected defect `{}`", defect.name())]
+        }
         ViolationCause::SideEffect(Some(change)) => {
             let action = if change.has { "disabling" } else { "enabling" };
             let remedy = change.rule.name();

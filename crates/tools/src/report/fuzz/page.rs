@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use crate::fuzz::campaign::Finding;
 use crate::fuzz::tally::Tally;
 use crate::report::fuzz::replay::{self, Replay};
-use crate::report::fuzz::{is_new, summary, origin};
+use crate::report::fuzz::{is_new, origin, summary};
 use sim_engine::invariants::InvariantKind;
 use sim_runner::report::xml::Escaped;
 use sim_scenario::units::plural;

@@ -2,7 +2,9 @@
 
 use std::io;
 
-use crate::report::whatif::words::{WrappingWriter, names, approx_duration, share, write_command, wrapped};
+use crate::report::whatif::words::{
+    WrappingWriter, approx_duration, names, share, wrapped, write_command,
+};
 use crate::report::whatif::{WhatifReport, display_names};
 use crate::report::words::{capitalize, join_names};
 use crate::whatif::advice::{command_to, rebalance};
@@ -61,7 +63,10 @@ impl WhatifReport<'_> {
                     true => format!(
                         "Without AOF, {it} {reloads} {its} last RDB snapshot and newer writes are lost."
                     ),
-                    false => format!("{} {reloads} {its} last RDB snapshot, and newer writes are lost.", capitalize(it)),
+                    false => format!(
+                        "{} {reloads} {its} last RDB snapshot, and newer writes are lost.",
+                        capitalize(it)
+                    ),
                 };
                 wrapped(out, "", &text)
             }
@@ -148,7 +153,8 @@ impl WhatifReport<'_> {
     ) -> io::Result<()> {
         let (hosts, is, _) = self.failed_nodes();
         let which = if replicas.len() == 1 { "one replica" } else { "these replicas" };
-        let text = format!("If {hosts} {is} really down and not just partitioned, promote {which}:");
+        let text =
+            format!("If {hosts} {is} really down and not just partitioned, promote {which}:");
         wrapped(out, "Do", &text)?;
         for &replica in replicas {
             write_command(out, &command_to(&self.answer.plan, replica, command))?;
@@ -158,7 +164,11 @@ impl WhatifReport<'_> {
             false => "",
         };
         let (after, losses) = (median_and_worst(served_after), losses(lost));
-        wrapped(out, "", &format!("{follow}All slots are available again after {after}, with {losses}."))
+        wrapped(
+            out,
+            "",
+            &format!("{follow}All slots are available again after {after}, with {losses}."),
+        )
     }
 
     fn fail_over_first(

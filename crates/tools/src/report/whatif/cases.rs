@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 use std::io::{self, Write};
 
-use crate::report::whatif::words::{WrappingWriter, share_of_slots, paragraph, approx_duration, share};
+use crate::report::whatif::words::{
+    WrappingWriter, approx_duration, paragraph, share, share_of_slots,
+};
 use crate::report::whatif::{MARKED, RUNS_FOR_P99};
 use crate::report::words::join_names;
 use crate::whatif::{Answer, FaultOutcome, Reason, names};
@@ -60,7 +62,10 @@ impl Answer {
     }
 
     fn affected_slots(&self) -> u64 {
-        self.most_affected().iter().map(|&shard| u64::from(self.plan.masters[shard].slots.len())).sum()
+        self.most_affected()
+            .iter()
+            .map(|&shard| u64::from(self.plan.masters[shard].slots.len()))
+            .sum()
     }
 
     /// Returns the masters that must come back to end the outage, or `None` if recovery does not
@@ -177,8 +182,7 @@ impl Cases<'_> {
             text += &format!(" {}.", describe_outage(&stuck));
         }
         if !waiting.is_empty() {
-            let back =
-                if waiting.len() == 1 { "it is back" } else { "the failed one is back" };
+            let back = if waiting.len() == 1 { "it is back" } else { "the failed one is back" };
             text += &format!(" {} until {back}.", describe_outage(&waiting));
         }
         text
@@ -189,8 +193,9 @@ impl Cases<'_> {
 fn describe_outage(tried: &[&WhatifCaseResult]) -> String {
     let names: Vec<String> = tried.iter().map(|tried| tried.name.clone()).collect();
     let keys = tried.iter().max_by_key(|tried| tried.answer.affected_slots());
-    let keys =
-        keys.map_or(String::new(), |tried| share_of_slots(&tried.answer.plan, &tried.answer.most_affected()));
+    let keys = keys.map_or(String::new(), |tried| {
+        share_of_slots(&tried.answer.plan, &tried.answer.most_affected())
+    });
     format!("Without {}, {keys} are unavailable", join_names(&names).replace(" and ", " or "))
 }
 

@@ -17,7 +17,7 @@ pub use crate::report::whatif::records::{csv, json};
 pub use crate::report::whatif::varied::{NODE_TIMEOUT, RULES, Varied};
 pub use crate::report::whatif::why::down_already;
 use crate::report::whatif::words::{
-    WrappingWriter, names, share_of_slots, paragraph, approx_duration, slots_of, with_verb,
+    WrappingWriter, approx_duration, names, paragraph, share_of_slots, slots_of, with_verb,
 };
 use crate::report::words::capitalize;
 use crate::whatif::{self, Answer, FaultOutcome, SortedSample, WhatifQuestion};
@@ -115,7 +115,10 @@ impl WhatifReport<'_> {
         let out = self.answer.most_affected();
         let unserved = unserved(plan, &out);
         let meanwhile = match trial.begins_after(&out).median() > Span::secs(1) {
-            true => format!("During that time, {unserved} for up to {}", approx_duration(trial.outage(&out).worst())),
+            true => format!(
+                "During that time, {unserved} for up to {}",
+                approx_duration(trial.outage(&out).worst())
+            ),
             false => format!("Until then, {unserved}"),
         };
         let lost = trial.lost();
@@ -141,7 +144,10 @@ impl WhatifReport<'_> {
             nodes.iter().copied().filter(|node| !absent.contains(node)).collect()
         };
         if self.answer.targets_only_down_nodes() {
-            return format!("{} already down", with_verb(&display_names(plan, &absent), "is", "are"));
+            return format!(
+                "{} already down",
+                with_verb(&display_names(plan, &absent), "is", "are")
+            );
         }
         let gone = fresh(if down.is_empty() { away } else { down });
         match gone.is_empty() || gone.iter().any(|&node| is_master(node)) {
@@ -157,7 +163,9 @@ impl WhatifReport<'_> {
 
     fn write_table(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let Answer { plan, trial, hit, others, .. } = self.answer;
-        let spans = |spread: &SortedSample<Span>| [50, 99, 100].map(|at| approx_duration(spread.percentile(at)));
+        let spans = |spread: &SortedSample<Span>| {
+            [50, 99, 100].map(|at| approx_duration(spread.percentile(at)))
+        };
         let mut rows: Vec<(String, [String; 3], String)> = Vec::new();
         for shards in self.answer.outage_groups() {
             let outage = trial.outage(&shards);
@@ -193,7 +201,8 @@ impl WhatifReport<'_> {
     fn assumptions(&self) -> String {
         let Answer { plan, trial, .. } = self.answer;
         let Some(node) = plan.nodes.first() else { return String::new() };
-        let is_configured = |name: &str| node.config.lines.iter().any(|line| line.starts_with(name));
+        let is_configured =
+            |name: &str| node.config.lines.iter().any(|line| line.starts_with(name));
         let mut assumed = vec![node.config.version.title()];
         if !is_configured("cluster-node-timeout") {
             let timeout = Span::millis(node.config.node_timeout.0.unsigned_abs());

@@ -4,7 +4,9 @@ use std::io::{self, Write};
 
 use crate::report::whatif::WhatifCaseResult;
 use crate::report::whatif::cases::{DOWN_ALREADY, is_down_already, servers};
-use crate::report::whatif::words::{WrappingWriter, share_of_slots, paragraph, approx_duration, slots_of};
+use crate::report::whatif::words::{
+    WrappingWriter, approx_duration, paragraph, share_of_slots, slots_of,
+};
 use crate::report::words::capitalize;
 use crate::whatif::{Answer, FaultOutcome, SortedSample};
 use sim_runner::report::width::Width;
@@ -69,7 +71,11 @@ impl Varied<'_> {
         for ((tried, value), hasty) in self.tried.iter().zip(values).zip(self.hasty) {
             let Answer { trial, others, .. } = &tried.answer;
             let cells = |spread: SortedSample<Span>| -> String {
-                format!("{:>8}{:>9}", approx_duration(spread.median()), approx_duration(spread.worst()))
+                format!(
+                    "{:>8}{:>9}",
+                    approx_duration(spread.median()),
+                    approx_duration(spread.worst())
+                )
             };
             let of_hit = match tried.answer.is_survived() {
                 true => cells(trial.outage(&tried.answer.most_affected())),
@@ -108,9 +114,9 @@ impl Varied<'_> {
         let outage = |tried: &WhatifCaseResult| {
             let answer = &tried.answer;
             let value = match self.key {
-               NODE_TIMEOUT => format!("a node timeout of {}", self.value(&tried.name)),
-               _ => self.value(&tried.name),
-           };
+                NODE_TIMEOUT => format!("a node timeout of {}", self.value(&tried.name)),
+                _ => self.value(&tried.name),
+            };
             match answer.verdict {
                 FaultOutcome::Unnoticed => format!("for 0 s with {value}"),
                 _ if answer.is_survived() => {

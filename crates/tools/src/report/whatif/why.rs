@@ -5,7 +5,7 @@ use std::io;
 use crate::diagnosis::Diagnosis;
 use crate::report::diagnosis::DiagnosisReport;
 use crate::report::whatif::words::{
-    WrappingWriter, paragraph, approx_duration, slots_of, write_command, with_verb, wrapped,
+    WrappingWriter, approx_duration, paragraph, slots_of, with_verb, wrapped, write_command,
 };
 use crate::report::whatif::{WhatifReport, display_names};
 use crate::whatif::{Answer, FaultOutcome, Reason, names, without_eligible_replica};
@@ -29,7 +29,8 @@ impl WhatifReport<'_> {
                 wrapped(out, "Why", text)
             }
             FaultOutcome::Recovers
-                if self.answer.awaited_masters().is_some() && self.answer.exceeds_node_timeout() =>
+                if self.answer.awaited_masters().is_some()
+                    && self.answer.exceeds_node_timeout() =>
             {
                 explain_no_failover(plan, &Reason::of(plan, away), away, out)
             }
@@ -166,7 +167,9 @@ fn explain_no_failover(
     }
     if !nobody_left {
         let lost = without_eligible_replica(plan, down);
-        causes.extend(lost.into_iter().filter_map(|master| no_eligible_replica(plan, master, down, &place)));
+        causes.extend(
+            lost.into_iter().filter_map(|master| no_eligible_replica(plan, master, down, &place)),
+        );
     }
     match causes.is_empty() {
         true => Ok(()),
@@ -194,7 +197,12 @@ fn no_majority(plan: &Plan, left: usize, of: usize, place: &str) -> String {
 }
 
 /// Explains why a failed master has no replica that can be promoted.
-fn no_eligible_replica(plan: &Plan, master: NodeNo, down: &[NodeNo], place: &str) -> Option<String> {
+fn no_eligible_replica(
+    plan: &Plan,
+    master: NodeNo,
+    down: &[NodeNo],
+    place: &str,
+) -> Option<String> {
     let shard = plan.masters.iter().position(|other| other.node == master)?;
     let (address, slots) = (names::node(plan, master), slots_of(plan, &[shard]));
     let replicas = &plan.masters[shard].replicas;

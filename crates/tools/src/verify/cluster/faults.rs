@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use crate::real::RealError;
 use crate::real::server::{CRASH_REPORT_TIMEOUT, SERVER_TIMEOUT};
 use crate::verify::cluster::RealCluster;
-use crate::verify::poller::{RecordedEvent, NodePoller};
+use crate::verify::poller::{NodePoller, RecordedEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};

@@ -4,7 +4,7 @@ use crate::whatif::advice::{Advice, Advisor};
 use crate::whatif::question::Mitigation;
 use sim_engine::network::NodeNo;
 use sim_scenario::argv;
-use sim_scenario::inquiry::{QueryTarget, ClientQuery};
+use sim_scenario::inquiry::{ClientQuery, QueryTarget};
 use sim_scenario::step::Step;
 use sim_store::rules::majority;
 
@@ -35,7 +35,8 @@ impl Advisor<'_> {
     /// disabled.
     pub(super) fn force(&self, masters: &[NodeNo]) -> Option<Advice> {
         let dead = self.plan().masters.iter().filter(|master| masters.contains(&master.node));
-        let replicas: Option<Vec<NodeNo>> = dead.map(|master| self.promotion_candidate(master)).collect();
+        let replicas: Option<Vec<NodeNo>> =
+            dead.map(|master| self.promotion_candidate(master)).collect();
         let replicas = replicas?;
         let command = |&node: &NodeNo| self.failover(node, Some("force"));
         let trial = self.attempt_after(replicas.iter().map(command).collect())?;

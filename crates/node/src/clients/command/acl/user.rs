@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use sha2::{Digest as _, Sha256};
 
 use crate::clients::command::error::text;
-use crate::clients::command::{Spec, CommandFlags, lookup, server};
+use crate::clients::command::{CommandFlags, Spec, lookup, server};
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::text::glob;

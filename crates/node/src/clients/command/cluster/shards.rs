@@ -119,7 +119,9 @@ mod tests {
             lab.set_version(Version::named(version).unwrap());
             (0..3).for_each(|node| lab.node(node).bus.init_shards());
             lab.run(4_000);
-            let Reply::Array(shards) = lab.ask(1, "CLUSTER SHARDS") else { panic!("expected an array") };
+            let Reply::Array(shards) = lab.ask(1, "CLUSTER SHARDS") else {
+                panic!("expected an array")
+            };
             assert_eq!(shards.len(), 2, "{version}");
             let shards: Vec<String> = shards.iter().map(|shard| words(shard).join(" ")).collect();
             let first = shards.iter().find(|shard| shard.starts_with("slots 0 8191 ")).unwrap();

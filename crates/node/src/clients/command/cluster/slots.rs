@@ -128,7 +128,10 @@ pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: SlotArgsParser) -> C
 
 /// Refuses to give up a slot that this node has just imported, because the command probably comes
 /// from a concurrent reshard or repair (`imports-are-defended`).
-pub(super) fn check_not_just_imported(call: &CommandCall<'_, '_>, slot: Slot) -> Result<(), CommandError> {
+pub(super) fn check_not_just_imported(
+    call: &CommandCall<'_, '_>,
+    slot: Slot,
+) -> Result<(), CommandError> {
     if call.node.bus.is_recent_import(slot, call.ctx.now.millis()) {
         return Err(CommandError::err(format_args!("I have just imported hash slot {slot}")));
     }

@@ -158,7 +158,11 @@ fn a_slot_is_moved_from_node_to_node_9_9() {
     assert_eq!(lab.ask(0, "CLUSTER COUNTKEYSINSLOT 3300"), Reply::Int(0));
     let pongs = lab.count(1, 2, MessageType::Pong);
     ok(&mut lab, 1, &format!("CLUSTER SETSLOT 3300 NODE {}", id(1)));
-    assert_eq!(lab.count(1, 2, MessageType::Pong), pongs + 1, "the new owner broadcasts immediately");
+    assert_eq!(
+        lab.count(1, 2, MessageType::Pong),
+        pongs + 1,
+        "the new owner broadcasts immediately"
+    );
     assert!(lab.logged(1, "configEpoch updated after importing slot 3300"));
     ok(&mut lab, 0, &format!("CLUSTER SETSLOT 3300 NODE {}", id(1)));
     lab.run(2_000);

@@ -86,7 +86,9 @@ pub(in super::super) fn refusal(
         | "watch" => true,
         "shutdown" => has_subcommand("nosave"),
         "script" => busy.function.is_none() && has_subcommand("kill"),
-        "function" => busy.function.is_some() && (has_subcommand("kill") || has_subcommand("stats")),
+        "function" => {
+            busy.function.is_some() && (has_subcommand("kill") || has_subcommand("stats"))
+        }
         _ => false,
     };
     let server = node.config.version.product();
@@ -115,7 +117,8 @@ pub(in super::super) fn kill(call: &mut CommandCall<'_, '_>) -> CommandResult {
         false => (Level::Warning, "Lua script killed by user with SCRIPT KILL.".to_owned()),
     };
     call.node.log(call.ctx, level, format_args!("{text}"));
-    let is_waiting = call.node.clients.get(busy.client).is_some_and(|client| client.block.is_some());
+    let is_waiting =
+        call.node.clients.get(busy.client).is_some_and(|client| client.block.is_some());
     if is_waiting {
         wait::end_wait(call.node, busy.client, busy.kill_reply, call.ctx);
     }

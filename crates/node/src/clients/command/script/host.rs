@@ -8,8 +8,8 @@ use super::{ScriptRequest, busy, shebang};
 use crate::Node;
 use crate::clients::command::spec::Action;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, CommandFlags, acl, call, memory_demand,
-    lookup, propagate, unknown,
+    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, acl, call,
+    lookup, memory_demand, propagate, unknown,
 };
 use crate::clients::redirect::{self, Redirect};
 use crate::effect::{Ctx, LinkId};
@@ -19,7 +19,7 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 use sim_store::script::{
-    self as engine, ScriptCall, ScriptEnding, ScriptHost, ScriptRandom, ScriptMode,
+    self as engine, ScriptCall, ScriptEnding, ScriptHost, ScriptMode, ScriptRandom,
 };
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;

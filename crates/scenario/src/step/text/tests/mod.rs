@@ -13,8 +13,8 @@ use proptest::sample::select;
 
 use super::*;
 use crate::condition::Condition;
-use crate::inquiry::{QueryTarget, ClientQuery};
-use crate::step::{LetValue, ProcessAction, Selector, WorkloadOperand, WorkloadAssertion};
+use crate::inquiry::{ClientQuery, QueryTarget};
+use crate::step::{LetValue, ProcessAction, Selector, WorkloadAssertion, WorkloadOperand};
 use crate::units::SpanRange;
 use crate::words::ArgTemplate;
 use sim_engine::invariants::Invariant;
@@ -96,7 +96,12 @@ fn kinds(roster: &Roster) -> Vec<BoxedStrategy<Step>> {
     let listens = (command(), vec(text(), 1..3)).prop_map(|(command, channels)| {
         let words = std::iter::once("subscribe".to_owned()).chain(channels);
         let command = ClientQuery { command: words.map(ArgTemplate::plain).collect(), ..command };
-        Step::Listen(ClientQuery { times: 1, counts: false, asked: QueryTarget::Running, ..command })
+        Step::Listen(ClientQuery {
+            times: 1,
+            counts: false,
+            asked: QueryTarget::Running,
+            ..command
+        })
     });
     let comment = "[ -~ü“]{0,20}".prop_map(|text| Step::Note(text.trim().to_owned()));
     vec![

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use crate::condition::{COMPARISONS, Comparison, Condition, Field, Operand, PEER_STATUSES, STATES};
-use crate::inquiry::{QueryTarget, ClientQuery, ReplyCheck};
+use crate::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
 use crate::step::text::tests::any::{NODES, all, node, nodes, one_of, text};
 use crate::words::{ArgTemplate, Word};
 use sim_engine::network::NodeNo;
@@ -28,7 +28,8 @@ pub(super) fn predicate(of: NodeNo) -> impl Strategy<Value = Condition> {
         any::<bool>().prop_map(move |up| Condition::Running(of, up)),
         one_of(&STATES).prop_map(move |state| Condition::State(of, state)),
         (1..=u64::from(NODES)).prop_map(move |count| Condition::Knows(of, count)),
-        (node(), one_of(&PEER_STATUSES)).prop_map(move |(other, status)| Condition::Sees(of, other, status)),
+        (node(), one_of(&PEER_STATUSES))
+            .prop_map(move |(other, status)| Condition::Sees(of, other, status)),
         (field(), comparison(), operand)
             .prop_map(move |(field, how, operand)| Condition::Field(of, field, how, operand)),
         (text(), text()).prop_map(move |(key, value)| Condition::Key(of, key, value)),
@@ -95,14 +96,23 @@ pub(super) fn command() -> impl Strategy<Value = ClientQuery> {
             command.insert(0, ArgTemplate::plain("set".to_owned()));
             let (times, counts) = (times.unwrap_or(1), times.is_some());
             let (field, test) = (None, ReplyCheck::Answered);
-            ClientQuery { negated: false, times, counts, asked: asked.clone(), command, field, test }
+            ClientQuery {
+                negated: false,
+                times,
+                counts,
+                asked: asked.clone(),
+                command,
+                field,
+                test,
+            }
         })
     })
 }
 
 pub(super) fn test(counts: bool, can_differ: bool) -> impl Strategy<Value = ReplyCheck> {
     let text = || counted(counts);
-    let number = comparison().prop_filter("`=` is parsed as a string comparison", |how| *how != Comparison::Equal);
+    let number = comparison()
+        .prop_filter("`=` is parsed as a string comparison", |how| *how != Comparison::Equal);
     let compares = if can_differ {
         vec![ReplyCheck::Same, ReplyCheck::Different]
     } else {
@@ -135,10 +145,7 @@ pub(super) fn inquiry() -> impl Strategy<Value = ClientQuery> {
             QueryTarget::Running => true,
             QueryTarget::Cluster(_) => false,
         };
-        (test(inquiry.counts, several), any::<bool>()).prop_map(move |(test, negated)| ClientQuery {
-            negated,
-            test,
-            ..inquiry.clone()
-        })
+        (test(inquiry.counts, several), any::<bool>())
+            .prop_map(move |(test, negated)| ClientQuery { negated, test, ..inquiry.clone() })
     })
 }

@@ -36,7 +36,9 @@ fn roster_of(plan: &Plan) -> Roster {
 }
 
 /// Returns the parts of a step that do not depend on its source location.
-fn without_span(planned: &PlannedStep) -> (Vec<String>, Option<Time>, Option<Span>, Option<Span>, Step) {
+fn without_span(
+    planned: &PlannedStep,
+) -> (Vec<String>, Option<Time>, Option<Span>, Option<Span>, Step) {
     (planned.lines(), planned.at, planned.after, planned.lasts, without_input(&planned.step))
 }
 
@@ -70,7 +72,8 @@ fn plan_lines_reload_as_the_same_steps() {
         let mut file = parse(&name, &bytes, &[]).unwrap();
         file.script.value = before.steps.iter().flat_map(PlannedStep::lines).collect();
         let after = plan(&name, file.to_toml().unwrap().as_bytes());
-        let [before, after] = [before, after].map(|plan| plan.steps.iter().map(without_span).collect());
+        let [before, after] =
+            [before, after].map(|plan| plan.steps.iter().map(without_span).collect());
         let both: [Vec<_>; 2] = [before, after];
         assert_eq!(both[0], both[1], "{name}");
         count += 1;

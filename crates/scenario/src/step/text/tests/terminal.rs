@@ -11,7 +11,7 @@ use crate::roster::Roster;
 use crate::shell::Filter;
 use crate::step::text::tests::any::{node, one_of, text};
 use crate::step::text::word_for;
-use crate::step::{Command, ShownFile, CliRunMode, RedisCli, TypedLine};
+use crate::step::{CliRunMode, Command, RedisCli, ShownFile, TypedLine};
 
 pub(super) fn filter() -> impl Strategy<Value = Filter> {
     let pattern = text().prop_filter("single line", |text| !text.contains(['\n', '\t', '-']));
@@ -25,8 +25,11 @@ pub(super) fn filter() -> impl Strategy<Value = Filter> {
 }
 
 pub(super) fn redis_cli() -> impl Strategy<Value = RedisCli> {
-    let manner =
-        prop_oneof![Just(CliRunMode::Whole), Just(CliRunMode::Background), Just(CliRunMode::Beside(NodeNo(0)))];
+    let manner = prop_oneof![
+        Just(CliRunMode::Whole),
+        Just(CliRunMode::Background),
+        Just(CliRunMode::Beside(NodeNo(0)))
+    ];
     let whole = (vec(text(), 0..4), manner).prop_map(|(behind, manner)| {
         let words = ["-p", "7000", "get"].map(str::to_owned).into_iter().chain(behind);
         RedisCli::new(words.collect(), manner)
