@@ -97,7 +97,8 @@ fn annotated_row(current: &str, name: &str, description: &str) -> String {
 }
 
 fn fault_kinds() -> String {
-    let row = |kind: FaultKind| format!("`{kind}` | {} | {}", kind.usual_weight(), kind.sentence());
+    let row =
+        |kind: FaultKind| format!("`{kind}` | {} | {}", kind.default_weight(), kind.description());
     table("kind | weight | description", FaultKind::all().map(row))
 }
 
@@ -113,8 +114,9 @@ fn versions() -> String {
 
 fn version_rules() -> String {
     let released = Rule::ALL.iter().filter(|rule| !rule.versions().is_empty());
-    let row =
-        |rule: &Rule| format!("`{}` | {} | {}", rule.name(), rule.sentence(), rule.versions_text());
+    let row = |rule: &Rule| {
+        format!("`{}` | {} | {}", rule.name(), rule.description(), rule.versions_text())
+    };
     table("rule | behaviour | versions", released.map(row))
 }
 
@@ -126,12 +128,13 @@ fn experimental_rules() -> String {
 
 fn invariants(kind: InvariantKind, current: &str) -> String {
     let invariants = Invariant::ALL.into_iter().filter(|invariant| invariant.kind() == kind);
-    let row = |invariant: Invariant| annotated_row(current, invariant.name(), invariant.sentence());
+    let row =
+        |invariant: Invariant| annotated_row(current, invariant.name(), invariant.description());
     table("invariant | property | rules", invariants.map(row))
 }
 
 fn defects(current: &str) -> String {
-    let row = |defect: &Defect| annotated_row(current, defect.name(), defect.sentence());
+    let row = |defect: &Defect| annotated_row(current, defect.name(), defect.description());
     let header = "defect | behaviour | upstream | violates | cases | steps";
     table(header, Defect::ALL.iter().map(row))
 }
@@ -224,9 +227,9 @@ impl Finding {
 
 /// Returns the newest modelled Redis and the newest modelled Valkey.
 fn newest() -> [Version; 2] {
-    [false, true].map(|is_valkey| {
-        let versions = Version::ALL.into_iter().map(|(_, version)| version);
-        let versions = versions.filter(|version| version.is_valkey() == is_valkey);
+    ["redis-", "valkey-"].map(|family| {
+        let versions = Version::ALL.into_iter().filter(|(name, _)| name.starts_with(family));
+        let versions = versions.map(|(_, version)| version);
         versions.max_by_key(|version| version.release().number()).unwrap()
     })
 }

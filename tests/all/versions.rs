@@ -543,7 +543,7 @@ fn the_manual_lists_all_versions_and_rules() {
         if rule.versions().is_empty() {
             // The manual names experimental rules and refers to `sim versions` for the details.
             assert!(manual.contains(&format!("`{}`", rule.name())), "{}", rule.name());
-            let entry = format!("{} ({versions}) {}", rule.name(), rule.sentence());
+            let entry = format!("{} ({versions}) {}", rule.name(), rule.description());
             assert!(printed.contains(&entry), "{entry}");
         } else {
             let row = format!("| `{}` | {} | {versions} |", rule.name(), rule.description());

@@ -1,5 +1,7 @@
 //! A high-level API for building a simulated cluster, injecting faults and waiting for conditions.
 
+#![warn(missing_docs)]
+
 use std::cell::{Ref, RefCell};
 use std::rc::Rc;
 

@@ -57,6 +57,7 @@ pub enum Topic {
 /// The error returned for an invalid scenario.
 ///
 /// It displays its diagnostics as the command line does, but without colours.
+#[warn(missing_docs)]
 pub struct Rejected {
     /// The source text of the scenario.
     pub source: Source,
@@ -158,6 +159,7 @@ impl fmt::Debug for Rejected {
 
 impl Error for Rejected {}
 
+#[warn(missing_docs)]
 impl Rejected {
     /// Renders all diagnostics as text with ANSI colours.
     #[must_use]

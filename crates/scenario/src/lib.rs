@@ -61,6 +61,7 @@ use crate::tree::TreeTable;
 ///
 /// # Errors
 /// Returns all errors in the scenario, except those hidden by an earlier error.
+#[warn(missing_docs)]
 pub fn load(name: &str, bytes: &[u8], overrides: &[String]) -> Result<Plan, Box<Rejected>> {
     load_with(name, bytes, overrides, &|_| {
         Err("external files are not available in this context".to_owned())

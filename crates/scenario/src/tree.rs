@@ -166,12 +166,13 @@ fn merge_into_list<'t>(
     over: TreeTable<'t>,
 ) -> Result<(), Diagnostic> {
     for (name, value) in over {
-        let called = list.iter().filter_map(|one| entry_name(one.get_ref()));
-        let names: Vec<String> = called.collect();
+        let names: Vec<_> = list.iter().map(|entry| entry_name(entry.get_ref())).collect();
         let list_name = list_key.get_ref();
-        let Some(at) = names.iter().position(|known| known == name.get_ref()) else {
+        let Some(at) = names.iter().position(|known| known.as_deref() == Some(name.get_ref()))
+        else {
             let message = format!("unknown {list_name} `{}`", name.get_ref());
             let error = Diagnostic::new(message, name.span(), "not defined in this scenario");
+            let names: Vec<String> = names.into_iter().flatten().collect();
             let hint = format!("use one of: {}", names.join(", "));
             return Err(error.hint(hint));
         };
@@ -277,6 +278,10 @@ mod tests {
         };
         let rates = with(text, &["workload.b.rate=5"], |table| [rate(table, 0), rate(table, 1)]);
         assert_eq!(rates.unwrap(), ["1", "5"]);
+        let unnamed = text.replace("name = 'a'\n", "");
+        let rates =
+            with(&unnamed, &["workload.b.rate=5"], |table| [rate(table, 0), rate(table, 1)]);
+        assert_eq!(rates.unwrap(), ["1", "5"], "entries without a name keep their position");
         let error = with(text, &["workload.c.rate=5"], |_| ()).unwrap_err();
         assert_eq!(error.message, "unknown workload `c`");
         assert!(with(text, &["workload.a=5"], |_| ()).is_err());

@@ -52,11 +52,13 @@ pub struct SmallStream(u64);
 
 /// The seed of a run. Every random stream is derived from it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[warn(missing_docs)]
 pub struct Seed(pub u64);
 
 #[derive(Debug, Clone)]
 pub struct Stream(ChaCha8Rng);
 
+#[warn(missing_docs)]
 impl Seed {
     /// Returns the random stream for `purpose` and `subject` (such as a node or a pair of nodes).
     /// `incarnation` is the number of times the subject has been restarted.

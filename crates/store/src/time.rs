@@ -10,10 +10,12 @@ use std::ops::{Add, AddAssign, Sub};
 
 /// A point in virtual time, in microseconds since the start of the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[warn(missing_docs)]
 pub struct Time(pub u64);
 
 /// A duration of virtual time, in microseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[warn(missing_docs)]
 pub struct Span(pub u64);
 
 /// A process's wall-clock time, in microseconds since the Unix epoch.
@@ -35,6 +37,7 @@ impl EventId {
     pub const OUTSIDE: EventId = EventId(0);
 }
 
+#[warn(missing_docs)]
 impl Time {
     /// The start of the run.
     pub const ZERO: Time = Time(0);
@@ -60,6 +63,7 @@ impl AddAssign<Span> for Time {
     }
 }
 
+#[warn(missing_docs)]
 impl Span {
     /// A span of zero length.
     pub const ZERO: Span = Span(0);

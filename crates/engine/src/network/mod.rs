@@ -37,8 +37,10 @@ use sim_store::time::{Span, Time};
 
 /// Identifies a node by its index in the simulation's setup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[warn(missing_docs)]
 pub struct NodeNo(pub u32);
 
+#[warn(missing_docs)]
 impl NodeNo {
     /// Returns the node number as a `usize` index.
     #[must_use]

@@ -1,5 +1,7 @@
 //! Errors from operations on a world.
 
+#![warn(missing_docs)]
+
 use crate::network::NodeNo;
 use crate::world::machine::ProcessStatus;
 

@@ -3,6 +3,8 @@
 //! A [`Fault`] is self-contained, so it can be generated ahead of a run, printed, saved and stored
 //! in a [`Schedule`](crate::world::schedule::Schedule). [`World::apply`] executes it.
 
+#![warn(missing_docs)]
+
 use std::net::SocketAddr;
 
 use crate::network::graph::Delay;

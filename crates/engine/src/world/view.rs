@@ -51,6 +51,7 @@ use sim_store::time::Millis;
 
 /// The state of every node, reconstructed from the records of a run.
 #[derive(Debug, Clone, Default)]
+#[warn(missing_docs)]
 pub struct View {
     nodes: Vec<NodeView>,
     /// The node that most recently used each node ID, indexed by `NodeIx`.
@@ -80,6 +81,7 @@ pub struct NodeView {
 /// The view returned for a node that has produced no records.
 static UNKNOWN_NODE: NodeView = NodeView::new(None);
 
+#[warn(missing_docs)]
 impl View {
     /// The subscription needed for everything except roles, slots, epochs and failure reports.
     pub const BRIEF: Wants = Wants {

@@ -180,6 +180,7 @@ pub enum DisklessLoad {
 
 /// An error in setting a `redis.conf` directive.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[warn(missing_docs)]
 pub enum ConfigError {
     /// The simulated Redis version has no such directive.
     #[error("unknown directive `{0}`")]

@@ -35,6 +35,7 @@ use sim_store::time::{Span, Time};
 
 /// Options for running a plan.
 #[derive(Debug, Clone, Default)]
+#[warn(missing_docs)]
 pub struct Options {
     /// Stops the run at this virtual time if it has not ended earlier.
     pub until: Option<Time>,
@@ -88,6 +89,7 @@ pub struct Finished {
 }
 
 /// Runs a plan in the simulator and sends its records to `sink`.
+#[warn(missing_docs)]
 pub fn run(plan: &Plan, options: &Options, sink: &mut dyn Sink) -> Finished {
     run_watched(plan, options, sink, None)
 }

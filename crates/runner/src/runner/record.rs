@@ -14,6 +14,7 @@ use sim_store::text::log::{Level, Role};
 use sim_store::time::{Span, Time, Wall};
 
 /// A consumer of the records of a run.
+#[warn(missing_docs)]
 pub trait Sink {
     /// Receives a record. Returning `Break` cancels the run.
     fn record(&mut self, record: &Record) -> ControlFlow<()>;
@@ -39,6 +40,7 @@ pub trait Sink {
 
 /// A sink that discards all records.
 #[derive(Debug)]
+#[warn(missing_docs)]
 pub struct Silence;
 
 impl Sink for Silence {
@@ -53,6 +55,7 @@ impl Sink for Silence {
 
 /// A timestamped event in a run.
 #[derive(Debug, Clone)]
+#[warn(missing_docs)]
 pub struct Record {
     /// The virtual time of the event.
     pub at: Time,
@@ -164,6 +167,7 @@ pub struct LogLine {
 
 /// The outcome of a run.
 #[derive(Debug, Clone)]
+#[warn(missing_docs)]
 pub struct Summary {
     /// How the run ended.
     pub ending: Ending,
@@ -177,6 +181,7 @@ pub struct Summary {
 
 /// How a run ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[warn(missing_docs)]
 pub enum Ending {
     /// All steps completed.
     Done,
@@ -194,6 +199,7 @@ pub enum Ending {
     Unheard,
 }
 
+#[warn(missing_docs)]
 impl Ending {
     /// Returns the name of the ending, as used in JSON and CSV output.
     #[must_use]

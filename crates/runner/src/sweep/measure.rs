@@ -10,6 +10,7 @@ use sim_scenario::suggest;
 
 /// A quantity that is measured in each run of a sweep.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[warn(missing_docs)]
 pub struct Measure {
     /// The measure as the user wrote it, with whitespace normalised.
     pub name: String,
@@ -90,6 +91,7 @@ impl BadMeasure {
     }
 }
 
+#[warn(missing_docs)]
 impl Measure {
     /// Parses a measure such as `fail-last` or `kill -> fail by 7001`.
     ///

@@ -42,6 +42,7 @@ use sim_store::time::{Span, Time};
 
 /// A scenario to run with a range of seeds.
 #[derive(Debug, Clone, Copy)]
+#[warn(missing_docs)]
 pub struct Sweep<'a> {
     /// The scenario to run. Its own seed is ignored.
     pub plan: &'a Plan,
@@ -53,6 +54,7 @@ pub struct Sweep<'a> {
 
 /// The result of one run in a sweep.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[warn(missing_docs)]
 pub struct Run {
     /// The seed of the run.
     pub seed: Seed,
@@ -67,6 +69,7 @@ pub struct Run {
 
 /// The results of a sweep.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[warn(missing_docs)]
 pub struct Results {
     /// The measures, in the same order as each run's values.
     pub measures: Vec<Measure>,
@@ -85,6 +88,7 @@ pub struct NoThreads {
     cause: rayon::ThreadPoolBuildError,
 }
 
+#[warn(missing_docs)]
 impl Sweep<'_> {
     /// Runs the scenario with one seed.
     #[must_use]
@@ -175,6 +179,7 @@ impl Sweep<'_> {
     }
 }
 
+#[warn(missing_docs)]
 impl Results {
     /// Returns the durations of a measure, for the runs in which it occurred.
     pub fn times(&self, measure: usize) -> impl Iterator<Item = Span> {

@@ -1,5 +1,7 @@
 //! Parses seed ranges, written as an inclusive range such as `0..999` or as a single seed.
 
+#![warn(missing_docs)]
+
 use std::str::FromStr;
 
 use sim_store::rng::Seed;

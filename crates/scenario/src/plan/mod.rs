@@ -51,6 +51,7 @@ use sim_store::time::{Span, Time, Wall};
 
 /// A validated scenario that is ready to run. Created by [`load`](crate::load).
 #[derive(Debug, Clone)]
+#[warn(missing_docs)]
 pub struct Plan {
     /// The source text, for locating steps in diagnostics.
     pub source: Source,
@@ -277,6 +278,7 @@ fn assemble(
     (plan, mistakes)
 }
 
+#[warn(missing_docs)]
 impl Plan {
     /// Returns the name that steps and messages use for `node`.
     #[must_use]

@@ -41,7 +41,7 @@ pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
             notes.insert((
                 step.span.start,
                 format!(
-                    "{}:{}: `{name}` will fail: it is only available {since}, and {node} runs {server}",
+                    "{}:{}: `{name}` will fail because {node} runs {server}; it is only available {since}",
                     location.name, location.line
                 ),
             ));

@@ -70,7 +70,7 @@ pub(super) fn read(file: &ScenarioFile, header: &Header, reader: &mut ValueReade
         None => builder.cluster(&cluster.value, &cluster.span),
     });
     for node in &file.node {
-        builder.node(&node.value);
+        builder.node(&node.value, formed.is_some());
     }
     if builder.roster.is_empty() && builder.reader.errors.is_empty() {
         let end = file.script.span.start;
@@ -284,7 +284,7 @@ impl Builder<'_, '_> {
         self.reader.report(Diagnostic::new(format!("`{key}` is out of range"), span, label));
     }
 
-    fn node(&mut self, node: &NodeTable) {
+    fn node(&mut self, node: &NodeTable, is_formed: bool) {
         let port = node.port.value;
         let version =
             versions::read(self.version, node.version.as_ref(), node.rules.as_ref(), self.reader);
@@ -297,7 +297,13 @@ impl Builder<'_, '_> {
         let ip =
             self.reader.unit("a unicast IP address", node.ip.as_ref(), DEFAULT_IP, units::address);
         let address = SocketAddr::new(ip, port);
-        if node.member.as_ref().is_some_and(|member| member.value) {
+        if let Some(member) = node.member.as_ref().filter(|member| member.value) {
+            if is_formed && config.mode == Mode::Standalone {
+                let message = "a standalone server cannot be a member of a formed cluster";
+                let label = "this node has `cluster-enabled = false`";
+                let error = Diagnostic::new(message, member.span.clone(), label);
+                self.reader.report(error.hint("remove `member` and give the server its own port"));
+            }
             return self.change_member(node, address, config);
         }
         let added = self.add(address, config, node.port.span.clone());

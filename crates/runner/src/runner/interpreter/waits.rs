@@ -102,8 +102,7 @@ impl dyn Backend<'_> + '_ {
             return Halt::Failed(Ending::InVain, failure.maybe_hint(hint));
         }
         let limit = human(self.plan().header.limit);
-        let message =
-            format!("timed out after {waited}: the run reached its time limit of {limit}");
+        let message = format!("the run reached its time limit of {limit} after waiting {waited}");
         let hint = hint.unwrap_or_else(|| "raise `limit` at the top of the file".to_owned());
         Halt::Failed(Ending::Limit, Diagnostic::new(message, span, found).hint(hint))
     }
