@@ -31,16 +31,17 @@ pub(in crate::cli) struct WhatifArgs {
     #[arg(value_name = "FAULT", required = true)]
     pub(in crate::cli) faults: Vec<String>,
 
-    /// Compare settings, for example `config.cluster-node-timeout=1000,5000,15000`.
+    /// Compare several values of a setting, for example
+    /// `config.cluster-node-timeout=1000,5000,15000`.
     #[arg(long, value_name = "KEY=A,B,C")]
     pub(in crate::cli) vary: Option<String>,
 
-    /// Repeat the runs with each version rule disabled in turn, to find which change since Redis
-    /// 6.2.3 causes a result.
+    /// Repeat the runs with each version-specific behaviour disabled in turn, to identify which
+    /// change since Redis 6.2.3 is responsible for the result.
     #[arg(long, conflicts_with = "vary")]
     pub(in crate::cli) without_each: bool,
 
-    /// The redis.conf of one of the nodes, to take settings from.
+    /// Read settings from a node's redis.conf.
     #[arg(long, value_name = "FILE")]
     pub(in crate::cli) config: Option<PathBuf>,
 
@@ -67,7 +68,7 @@ pub(in crate::cli) struct WhatifArgs {
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// Override a key of the scenario, for example `config.appendonly=yes` or `network.latency=5ms`.
+    /// Override a scenario setting, for example `config.appendonly=yes` or `network.latency=5ms`.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(in crate::cli) set: Vec<String>,
 }

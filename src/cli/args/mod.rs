@@ -32,7 +32,7 @@ const VERSION: &str =
     concat!(env!("CARGO_PKG_VERSION"), ", a model of Redis 6.2 to 8.10 and Valkey 8.1 to 9.1");
 
 /// A deterministic simulator of Redis Cluster: gossip, failure detection, failover and resharding
-/// on virtual time.
+/// in virtual time.
 #[derive(Debug, Parser)]
 #[command(name = "sim", version, long_version = VERSION, after_help = help::AFTER_HELP, max_term_width = 100)]
 pub(super) struct CliArgs {
@@ -68,7 +68,7 @@ pub(super) enum CliCommand {
     Why(WhyArgs),
     /// Play a run in the terminal.
     Watch(WatchArgs),
-    /// Write a run as an interactive web page.
+    /// Export a run as an interactive web page.
     Page(PageArgs),
     /// Print the network of a scenario as a Graphviz graph.
     Graph(GraphArgs),
@@ -83,13 +83,13 @@ pub(super) enum CliCommand {
     Lesson(LessonArgs),
     /// Solve a puzzle: break a cluster in as few steps as possible.
     Challenge(ChallengeArgs),
-    /// Write a web page that runs the simulator in a browser.
+    /// Generate a web page that runs the simulator in a browser.
     Playground(PlaygroundArgs),
     /// Predict how a fault would affect an existing cluster.
     Whatif(WhatifArgs),
     /// Find problems in CLUSTER NODES output and suggest fixes.
     Diagnose(DiagnoseArgs),
-    /// Serve a virtual cluster to real clients, with faults on demand.
+    /// Run a simulated cluster that real clients can connect to.
     #[cfg(unix)]
     Serve(ServeArgs),
     /// Print a page of the manual.
@@ -191,7 +191,7 @@ pub(super) struct VersionsArgs {
     #[arg(value_name = "VERSION", num_args = 0..=2)]
     pub(super) version: Vec<String>,
 
-    /// Run the scenarios in `@found` on each version, and report which weaknesses it has.
+    /// Report which known protocol bugs affect each version, by running the scenarios in `@found`.
     #[arg(long, conflicts_with = "version")]
     pub(super) weaknesses: bool,
 }

@@ -120,8 +120,8 @@ pub(in crate::cli) struct WhyArgs {
     #[arg(value_name = "QUESTION")]
     pub(in crate::cli) question: Option<String>,
 
-    /// Explain the state at this time instead of its first occurrence: an offset on the timeline (`+2.5s`), a time of day
-    /// or a date, in UTC.
+    /// Explain why the condition holds at this time, rather than when it first became true. TIME is
+    /// an offset on the timeline (`+2.5s`), a time of day or a date, in UTC.
     #[arg(long, value_name = "TIME")]
     pub(in crate::cli) at: Option<String>,
 
@@ -185,7 +185,7 @@ pub(in crate::cli) struct ScenarioArgs {
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// Override a key of the scenario, for example `network.latency=5ms`.
+    /// Override a scenario setting, for example `network.latency=5ms`.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(in crate::cli) set: Vec<String>,
 }

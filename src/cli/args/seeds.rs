@@ -17,10 +17,10 @@ pub(in crate::cli) struct SweepArgs {
     #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true)]
     pub(in crate::cli) seeds: Seeds,
 
-    /// The measures to report. Durations: pfail, fail-first, fail-last, election, promotion, ok,
+    /// The metrics to report. Durations: pfail, fail-first, fail-last, election, promotion, ok,
     /// rejoin, restart-ok, known, or `FROM -> TO`. Counts: lost-writes, failovers, slot-seconds,
-    /// up, packets, bytes (see `sim man sweep`). The default is every named duration that can occur
-    /// in the scenario.
+    /// up, packets, bytes (see `sim man sweep`). By default, all durations that apply to the
+    /// scenario are reported.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub(in crate::cli) measure: Vec<String>,
 
@@ -39,16 +39,16 @@ pub(in crate::cli) struct SweepArgs {
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// Override a key of the scenario, for example `network.latency=5ms`.
+    /// Override a scenario setting, for example `network.latency=5ms`.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(in crate::cli) set: Vec<String>,
 
-    /// Run one sweep for each of these values of a key, and compare the results.
+    /// Run one sweep for each value of KEY, and compare the results.
     #[arg(long, value_name = "KEY=A,B,C")]
     pub(in crate::cli) vary: Option<String>,
 
-    /// Repeat the sweep with each version rule disabled in turn, to find which change since Redis
-    /// 6.2.3 causes a result.
+    /// Repeat the sweep with each version-specific behaviour disabled in turn, to identify which
+    /// change since Redis 6.2.3 is responsible for the result.
     #[arg(long, conflicts_with = "vary")]
     pub(in crate::cli) without_each: bool,
 }
@@ -91,13 +91,13 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// Pass `known` to enable the fixes for all known weaknesses, so that only new ones are
-    /// reported.
+    /// Pass `known` to fix all known protocol bugs in the simulated servers, so that only new bugs
+    /// are reported.
     #[arg(long, value_name = "WEAKNESSES", value_parser = ["known"])]
     pub(in crate::cli) without: Option<String>,
 
-    /// Run the first 200 test cases, or those of `--seeds`, with each protocol rule toggled in turn, and print how many
-    /// violations disappear and appear.
+    /// Toggle each protocol rule in turn, and report how many violations the change fixes or
+    /// introduces. Uses the first 200 test cases unless `--seeds` is given.
     #[arg(long, conflicts_with_all = ["time", "out", "shard"])]
     pub(in crate::cli) with_each: bool,
 
@@ -116,8 +116,8 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_name = "DIR")]
     pub(in crate::cli) out: Option<PathBuf>,
 
-    /// Replay each finding on this `redis-server` or `valkey-server`, and record in its scenario whether it reproduces.
-    /// Can be repeated.
+    /// Replay each finding on this `redis-server` or `valkey-server`, and record the result in the
+    /// finding's scenario file. Can be repeated.
     #[cfg(unix)]
     #[arg(long, value_name = "PROGRAM", requires = "out")]
     pub(in crate::cli) server: Vec<PathBuf>,

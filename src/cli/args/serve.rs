@@ -29,7 +29,8 @@ pub(in crate::cli) struct ServeArgs {
     #[arg(long, value_enum, default_value_t = ServeSpeed::Real)]
     pub(in crate::cli) speed: ServeSpeed,
 
-    /// Add the real cluster-mode server at this local address as a node.
+    /// Add a real, cluster-enabled server to the cluster. The server must be running on this
+    /// machine.
     #[arg(long, value_name = "ADDRESS")]
     pub(in crate::cli) real: Vec<SocketAddr>,
 
@@ -41,7 +42,7 @@ pub(in crate::cli) struct ServeArgs {
     #[arg(long, value_name = "N")]
     pub(in crate::cli) seed: Option<u64>,
 
-    /// Override a key of the scenario, for example `config.cluster-node-timeout=2000`.
+    /// Override a scenario setting, for example `config.cluster-node-timeout=2000`.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(in crate::cli) set: Vec<String>,
 

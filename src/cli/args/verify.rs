@@ -24,7 +24,7 @@ pub(in crate::cli) struct VerifyArgs {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     pub(in crate::cli) runs: u16,
 
-    /// The number of parallel runs on real servers. Too many distort the timings.
+    /// The number of parallel runs on real servers. High values can skew the timings.
     #[arg(long, short, alias = "threads", value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(in crate::cli) jobs: u16,
 
