@@ -1,8 +1,8 @@
 //! Interned node IDs and endpoints.
 //!
 //! Packets carry small [`NodeIx`] and [`EndpointIx`] indices instead of 40-character IDs and
-//! address strings. The [`Ids`] table is shared by all nodes in a run, but only as storage: a node
-//! may only resolve indices that it has received.
+//! address strings. All nodes in a run share one [`Ids`] table. To keep the table from leaking
+//! information between nodes, a node may only resolve indices that it has received.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -13,7 +13,8 @@ use std::sync::Arc;
 
 use crate::rng::Stream;
 
-/// A node ID of 40 lowercase hex digits. It sorts the same way as its text form.
+/// A node ID, written as 40 lowercase hex digits. IDs sort in the same order as their string
+/// representations.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct NodeId([u8; 20]);
 
@@ -89,8 +90,8 @@ impl NodeId {
         NodeId(bytes)
     }
 
-    /// Derives the ID of the shard that this node created. The bytes are reversed so that the two
-    /// IDs differ.
+    /// Derives the ID of the shard that this node created. The bytes are reversed so that the shard
+    /// ID differs from the node ID.
     #[must_use]
     pub fn to_shard_id(mut self) -> NodeId {
         self.0.reverse();
@@ -269,7 +270,7 @@ impl Ids {
 
 /// Converts a table length to an index.
 fn index_u32(len: usize) -> u32 {
-    // A run would be out of memory long before it interned 2^32 values.
+    // A run would exhaust its memory long before interning 2^32 values.
     u32::try_from(len).expect("fewer than 2^32 interned values")
 }
 

@@ -1,7 +1,7 @@
 //! Typed replies: the values that commands return.
 //!
-//! A command states the RESP3 type of its reply and does not need to know the client's protocol.
-//! [`Reply::into_resp2`] lowers the reply for a client that has not sent `HELLO 3`.
+//! A command specifies the RESP3 type of its reply and does not need to know which protocol the
+//! client uses. [`Reply::into_resp2`] converts the reply for a client that has not sent `HELLO 3`.
 //!
 //! ```
 //! use sim_store::{resp, resp3};
@@ -44,7 +44,7 @@ pub enum Reply {
     Push(Vec<Reply>),
     /// A map stored as alternating keys and values, sent as a flat array in RESP2.
     Map(Vec<Reply>),
-    /// Like `Map`, but sent as an array of pairs in RESP2, as XREAD does.
+    /// Like `Map`, but sent as an array of pairs in RESP2. XREAD uses this type.
     PairedMap(Vec<Reply>),
 }
 
@@ -89,7 +89,8 @@ impl Reply {
         }
     }
 
-    /// Lowers the reply to RESP2. Allocates only for `Pairs` and `PairedMap`, whose structure changes.
+    /// Converts the reply to RESP2. This only allocates for `Pairs` and `PairedMap`, which have a
+    /// different structure in RESP2.
     #[must_use]
     #[inline]
     pub fn into_resp2(self) -> resp::Reply {
@@ -144,8 +145,9 @@ pub struct Frame {
     pub reply: Reply,
     /// Whether the connection used RESP3 when the reply was sent.
     pub is_resp3: bool,
-    /// Whether this is the one frame that completes a command. False for out-of-band messages (pub/sub, invalidations,
-    /// MONITOR), and for the other frames of a command that sends several, such as `SUBSCRIBE a b`.
+    /// Whether this frame completes a command. Exactly one frame per command does. This is false
+    /// for out-of-band messages (pub/sub, invalidations, MONITOR), and for the other frames of a
+    /// command with several replies, such as `SUBSCRIBE a b`.
     pub ends_command: bool,
 }
 

@@ -1,8 +1,8 @@
 //! Deterministic randomness: one ChaCha8 stream per purpose, subject and incarnation.
 //!
 //! A stream is keyed by `(seed, purpose, subject, incarnation)`, so adding a random draw in one
-//! place or removing a fault from a schedule does not affect any other stream. Shrinking depends on
-//! this.
+//! place or removing a fault from a schedule does not affect any other stream. Shrinking relies on
+//! this independence.
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng as _, SeedableRng as _};
@@ -10,7 +10,7 @@ use wide::{i16x8, u64x2};
 
 use crate::time::{Span, Time};
 
-/// The consumer of a random stream. The discriminant is part of the stream's key.
+/// Identifies what a random stream is used for. The discriminant is part of the stream's key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u64)]
 pub enum Purpose {
@@ -45,8 +45,8 @@ pub enum Purpose {
     Plan = 17,
 }
 
-/// A SplitMix64 generator. Its state is only eight bytes, which matters when there is one for each
-/// direction of millions of connections.
+/// A SplitMix64 generator. Its state is only eight bytes. The size matters because a run can have
+/// millions of connections, each with one generator per direction.
 #[derive(Debug, Clone)]
 pub struct SmallStream(u64);
 
@@ -134,12 +134,12 @@ impl SmoothNoise {
         if width == 0 {
             return low;
         }
-        // Each interval is longer than `high - low`, which preserves ordering. The width is capped
-        // at about an hour so that the products below fit in 64 bits.
+        // Each interval is longer than `high - low`, which prevents packets from being reordered.
+        // The width is capped at about an hour so that the products below fit in 64 bits.
         let width = width.min(u64::from(u32::MAX) - 1);
         let bits = u64::BITS - width.leading_zeros();
-        // No factor exceeds 2^32, so nothing wraps. This runs for every TCP segment, and wrapping
-        // operations avoid the cost of overflow checks.
+        // No factor exceeds 2^32, so these operations never overflow. This code runs for every TCP
+        // segment, so it uses wrapping operations to avoid the cost of overflow checks.
         let length = 1u64.wrapping_shl(bits);
         let (interval, elapsed) = (now.0.wrapping_shr(bits), now.0 & length.wrapping_sub(1));
         let value = |interval: u64| {

@@ -22,13 +22,13 @@ pub struct Span(pub u64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Wall(pub u64);
 
-/// A wall-clock timestamp or duration in milliseconds. It is signed because the protocol subtracts
-/// timestamps freely, and 0 means "never" (§2.1).
+/// A wall-clock timestamp or duration in milliseconds. The value is signed because the protocol
+/// often subtracts timestamps. A timestamp of 0 means "never" (§2.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Millis(pub i64);
 
-/// The sequence number of an event. It breaks ties between simultaneous events and identifies
-/// causes, which always have a lower number than their effects.
+/// The sequence number of an event. It breaks ties between simultaneous events and is used to refer
+/// to the cause of an event. A cause always has a lower number than its effects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct EventId(pub u64);
 

@@ -1,7 +1,7 @@
 //! Enforces `maxclients` for new client and replica connections (§1.2).
 //!
-//! The cluster bus counts towards the limit with two links per known peer, whether or not they are
-//! connected. Bus links themselves are never rejected.
+//! The cluster bus counts towards the limit with two links per known peer, even if those links are
+//! not connected. Bus links themselves are never rejected.
 
 use crate::Node;
 use crate::clients::command;

@@ -39,7 +39,7 @@ pub(crate) fn add(listeners: &mut Subscribers, name: &[u8], link: LinkId) {
     listeners.entry(name.to_vec()).or_default().push(link);
 }
 
-/// Removes a subscriber, and drops the entry if it was the last one.
+/// Removes a subscriber, and drops the entry if no subscribers remain.
 pub(crate) fn remove(listeners: &mut Subscribers, name: &[u8], link: LinkId) {
     if let Some(links) = listeners.get_mut(name) {
         links.retain(|&other| other != link);
@@ -73,7 +73,8 @@ impl Node {
         receivers
     }
 
-    /// Delivers a message to the local subscribers of a shard channel, and returns their number.
+    /// Delivers a message to the local subscribers of a shard channel. Returns the number of
+    /// subscribers.
     pub(crate) fn deliver_in_shard(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -95,7 +96,8 @@ fn bulks(parts: &[&[u8]]) -> Reply {
 }
 
 impl Subscriptions {
-    /// Returns an upper bound on the number of deliveries of a message.
+    /// Returns an upper bound on how many times a message published to `channel` would be
+    /// delivered.
     pub(crate) fn audience(&self, channel: &[u8]) -> usize {
         let direct = [&self.channels, &self.shard_channels].map(|channels| channels.get(channel));
         let patterns = self.patterns.values();

@@ -1,9 +1,9 @@
-//! Describes the client behind the current command, for Valkey's log messages.
+//! Describes the client that sent the current command, for use in Valkey's log messages.
 
 use crate::Node;
 use crate::clients::command::client_list::{client_address, own_address};
 
-/// The fixed file descriptor number, matching CLIENT LIST.
+/// The file descriptor number reported for every client. CLIENT LIST uses the same value.
 const DESCRIPTOR: u32 = 8;
 
 impl Node {

@@ -12,7 +12,7 @@ use sim_store::resp3::Reply;
 use sim_store::slot::Slot;
 use sim_store::time::Span;
 
-/// The traffic of a slot since this node acquired it.
+/// Traffic counters for a slot, accumulated since this node took ownership of the slot.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SlotTraffic {
     /// Total command duration in microseconds.
@@ -38,7 +38,8 @@ impl Node {
         self.clients.slot_traffic.entry(slot).or_default().input += bytes(command) + multi;
     }
 
-    /// Records the size of a blocked command, which is only counted if it is eventually served.
+    /// Remembers the size of a blocked command. The size is only added to the slot's counters if
+    /// the command is eventually served.
     pub(super) fn note_waiting(&mut self, client: LinkId, command: &Args) {
         if self.config.counts_slots()
             && let Some(client) = self.clients.get_mut(client)
@@ -104,8 +105,9 @@ impl Node {
     }
 }
 
-/// Returns the bytes counted for an EXEC reply. The reply so far is counted again after each
-/// command, and once more at the end.
+/// Returns the number of output bytes to count for an EXEC reply. The partial reply is counted
+/// again after each command in the transaction, and the complete reply is counted once more at the
+/// end.
 fn transaction_bytes(replies: &[Reply]) -> u64 {
     let head = reply_bytes(&Reply::Array(Vec::new())) - 1;
     let head = head + replies.len().to_string().len() as u64;

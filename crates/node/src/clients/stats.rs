@@ -64,7 +64,8 @@ impl ServerCounters {
         &mut self.by_command[spec.number]
     }
 
-    /// Returns the commands of Redis 6.2 that were called or rejected, sorted by name.
+    /// Returns the statistics for each Redis 6.2 command that was called or rejected, sorted by
+    /// name.
     pub(crate) fn of_commands(&self) -> impl Iterator<Item = (&'static str, CommandStats)> {
         let given = command::baseline()
             .filter_map(|spec| Some((spec.name, *self.by_command.get(spec.number)?)));

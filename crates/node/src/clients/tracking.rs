@@ -27,9 +27,10 @@ pub(crate) struct ClientTracking {
     pub(crate) reads: TrackedReads,
     /// NOLOOP: skip invalidations caused by this client's own writes.
     pub(crate) no_loop: bool,
-    /// The ID of the client that receives the invalidations instead.
+    /// The ID of another client that receives the invalidation messages on this client's behalf.
     pub(crate) redirect: Option<u64>,
-    /// True if the redirect target had disconnected when an invalidation was due.
+    /// True if an invalidation message could not be sent because the redirect target had
+    /// disconnected.
     pub(crate) is_broken: bool,
     /// Set by CLIENT CACHING, and valid for the next command only.
     pub(crate) caching: bool,
@@ -125,7 +126,8 @@ impl Node {
         tracking.is_some_and(|tracking| !(tracking.no_loop && writer == Some(link)))
     }
 
-    /// Sends a BCAST client one message per prefix, listing the changed keys that match it.
+    /// Sends one invalidation message per prefix to a BCAST client. Each message lists the changed
+    /// keys that match the prefix.
     fn send_bcast_invalidations(
         &mut self,
         ctx: &mut Ctx<'_>,

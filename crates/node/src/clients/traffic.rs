@@ -14,8 +14,8 @@ const PERIOD_MS: i64 = 100;
 
 /// Total and recent network traffic since startup or CONFIG RESETSTAT.
 ///
-/// Sampling is lazy: samples are only closed when there is traffic, and idle periods are filled in
-/// with zeros.
+/// Sampling is lazy. A sample is only recorded when there is traffic, and idle periods are filled
+/// in with zeros afterwards.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Traffic {
     pub input: u64,
@@ -36,7 +36,8 @@ impl Traffic {
         Traffic { sampled_at: now, ..Traffic::default() }
     }
 
-    /// Closes any samples that have ended. `commands` is the total number of commands processed.
+    /// Records a sample for each sampling period that has ended. `commands` is the total number of
+    /// commands processed.
     #[inline]
     fn catch_up(&mut self, now: Millis, commands: u64) {
         if !(0..PERIOD_MS).contains(&(now - self.sampled_at).0) {
@@ -50,7 +51,8 @@ impl Traffic {
         let passed = |kind: usize| totals[kind].saturating_sub(self.sampled[kind]);
         let in_a_second = 1_000 / PERIOD_MS as u64;
         self.end_sample([0, 1, 2].map(|kind| passed(kind) * in_a_second));
-        // All traffic since the last call belongs to the first sample, so the others are empty.
+        // All traffic since the last call belongs to the first sample, so the remaining samples are
+        // empty.
         let over = usize::try_from(elapsed / PERIOD_MS).unwrap_or(1);
         for _ in 1..over.min(SAMPLES + 1) {
             self.end_sample(Totals::default());
@@ -88,7 +90,7 @@ impl Node {
         stats.traffic.input += bytes;
     }
 
-    /// Counts the bytes sent by the effects from index `from` onwards.
+    /// Counts the bytes sent by the effects, starting at index `from` in the effect list.
     #[inline]
     pub(crate) fn count_output(&mut self, ctx: &Ctx<'_>, from: usize) {
         for effect in ctx.out.effects.get(from..).unwrap_or_default() {
@@ -104,8 +106,8 @@ impl Node {
     }
 }
 
-/// Returns true if a replication message is counted. On the replica's side, the handshake bypasses
-/// the counters.
+/// Returns true if a replication message counts towards the traffic statistics. A replica does not
+/// count handshake messages.
 fn counts(link: LinkId, message: &ReplMessage) -> bool {
     use ReplMessage::{Ack, Command, DumpPart};
     !link.is_opener() || matches!(message, Ack(_) | Command(_) | DumpPart(..))
@@ -140,8 +142,8 @@ fn bulk_bytes(len: usize) -> u64 {
     line_bytes(digits(len as u64)) + len as u64 + 2
 }
 
-/// Kept out of line so that `reply_bytes` can be inlined into the loop. This matters for COMMAND,
-/// whose reply has thousands of elements.
+/// This function is never inlined, which allows `reply_bytes` to be inlined into its loop. That
+/// matters for the COMMAND reply, which has thousands of elements.
 #[inline(never)]
 fn array_bytes(len: usize, parts: &[Reply]) -> u64 {
     line_bytes(digits(len as u64)) + parts.iter().map(reply_bytes).sum::<u64>()
@@ -194,7 +196,7 @@ mod tests {
             lab.run(100);
         }
         assert_eq!(rate(&mut lab, "instantaneous_ops_per_sec"), "50");
-        // Each PING is 14 bytes and each reply is 7, at 50 per second.
+        // There are 50 PINGs per second. Each request is 14 bytes and each reply is 7 bytes.
         assert_eq!(rate(&mut lab, "instantaneous_input_kbps"), "0.68");
         assert_eq!(rate(&mut lab, "instantaneous_output_kbps"), "0.34");
         lab.run(5_000);

@@ -9,7 +9,8 @@ use crate::resp3::Reply;
 use crate::rules::Since;
 use crate::rules::version::Release;
 
-/// Since Redis 7.0, a write that changes no bit is not counted or propagated.
+/// Since Redis 7.0, a write that does not change any bits is neither counted as a change nor
+/// propagated.
 pub(super) const SKIPS_UNCHANGED_BITS: Since = Since::redis(7, 0);
 const HAS_RANGE_UNITS: Since = Since::redis(7, 0);
 /// Since Redis 7.2, an invalid range is an error even if the key does not exist.
@@ -18,7 +19,8 @@ const BITCOUNT_END_IS_OPTIONAL: Since = Since::VALKEY;
 /// Since Redis 8.2, BITOP has DIFF, DIFF1, ANDOR and ONE.
 const HAS_SET_OPERATORS: Since = Since::redis(8, 2);
 
-/// Parses a bit offset. With a `width`, `#3` means the fourth field of that many bits.
+/// Parses a bit offset. If `width` is given, the offset may also be written as `#n`, which means
+/// `n * width`.
 pub(super) fn offset(word: &[u8], width: Option<u32>) -> Result<usize, CommandError> {
     let wrong = CommandError::fixed("ERR bit offset is not an integer or out of range");
     let (digits, unit) = match (word.strip_prefix(b"#"), width) {
@@ -42,8 +44,8 @@ pub(super) fn set_bit(bytes: &mut [u8], at: usize, on: bool) {
     }
 }
 
-/// Returns the key's string, zero-padded to include `last_bit`, and whether it was already long
-/// enough.
+/// Pads the key's string with zeros until it includes `last_bit`. Returns the string, and a flag
+/// that is true if the string was already long enough.
 pub(super) fn grow_to_bit<'c>(
     db: &'c mut Db<'_>,
     key: Key<'_>,

@@ -1,5 +1,6 @@
-//! State for blocked commands. A handler only describes what to wait for. The server blocks the
-//! client, and calls the data type's `serve` function when one of the keys changes.
+//! State for blocked commands. A command handler only describes what the client is waiting for. The
+//! server then blocks the client, and calls the data type's `serve` function when one of the keys
+//! changes.
 
 use crate::commands::list::ListEnd;
 use crate::commands::sorted_set::ScoreEnd;
@@ -89,13 +90,14 @@ fn deadline(millis: i64, now: Millis) -> Result<Option<Millis>, CommandError> {
 }
 
 impl Db<'_> {
-    /// Parses an argument that is a timeout in seconds, and returns its deadline.
+    /// Parses the argument at index `at` as a timeout in seconds, and returns the deadline.
     pub(super) fn deadline_in_seconds(&self, at: usize) -> Result<Option<Millis>, CommandError> {
         let invalid = CommandError::fixed("ERR timeout is not a float or out of range");
         deadline(number::millis_of_seconds(self.arg(at)).ok_or(invalid)?, self.now)
     }
 
-    /// Blocks the client, or replies `nothing` inside a transaction, which cannot block.
+    /// Blocks the client. Inside a transaction, where blocking is not allowed, returns the
+    /// `nothing` reply instead.
     pub(super) fn block(&self, wait: KeyWait, nothing: Reply) -> BlockingOutcome {
         if self.server.may_block() {
             BlockingOutcome::Blocked(wait)

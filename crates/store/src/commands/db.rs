@@ -23,26 +23,25 @@ pub trait DbHost {
     /// Returns the slots whose keys KEYS, SCAN, RANDOMKEY and DBSIZE must skip.
     fn hidden_slots(&self) -> SlotSet;
 
-    /// Notifies clients that watch, track or are blocked on the key, and adds `changes` to the
-    /// dirty counter. A command with no changes is not propagated.
+    /// Notifies the clients that are watching, tracking or blocked on the key, and adds `changes`
+    /// to the dirty counter. A command that makes no changes is not propagated.
     fn touch(&mut self, key: &[u8], changes: usize);
 
     /// Propagates a command immediately.
     fn propagate(&mut self, command: Args);
-    /// Propagates a command in place of the current one. Multiple calls are wrapped in a
-    /// transaction.
+    /// Propagates a command in place of the current command. If this is called more than once, the
+    /// commands are wrapped in a transaction.
     fn propagate_instead(&mut self, command: Args);
 
     /// Reserves memory for stored data.
     fn reserve(&mut self, bytes: u64) -> Result<(), CommandError>;
     /// Checks that a temporary buffer or a reply fits into the memory budget.
     fn check_buffer(&mut self, bytes: u64) -> Result<(), CommandError>;
-    /// Records work equivalent to allocating this many bytes. It is charged to the calling script's
-    /// budget.
+    /// Charges the calling script's budget for work that is equivalent to allocating `bytes` bytes.
     fn note_work(&mut self, bytes: u64);
     /// Returns the random number generator for commands such as SPOP.
     fn rng(&mut self) -> &mut Stream;
-    /// Crashes the server like a failed `serverAssert`.
+    /// Crashes the server as a failed `serverAssert` would.
     fn fail_assertion(&mut self, condition: &'static str, location: &'static str);
 
     /// Returns true if the server is a replica.
@@ -62,14 +61,14 @@ pub trait DbHost {
     fn subcommand_syntax_error(&self) -> CommandError;
 }
 
-/// A running command and the database that it works on.
+/// The command being executed and the database that it operates on.
 pub struct Db<'a> {
     pub server: &'a mut dyn DbHost,
     /// The name of the command, in lowercase.
     pub name: &'static str,
     /// The arguments, starting with the name.
     pub args: &'a [Vec<u8>],
-    /// The slot of all keys, if it is known. This saves hashing them again.
+    /// The slot of the command's keys, if known. This avoids hashing the keys again.
     pub slot: Option<Slot>,
     /// The wall-clock time.
     pub now: Millis,
@@ -78,18 +77,18 @@ pub struct Db<'a> {
 }
 
 impl<'a> Db<'a> {
-    /// Returns an argument, which must exist.
+    /// Returns the argument at index `at`. Panics if the index is out of bounds.
     pub(super) fn arg(&self, at: usize) -> &'a [u8] {
         &self.args[at]
     }
 
-    /// Returns an argument that is one of the command's keys.
+    /// Returns the argument at index `at` as a key.
     pub(super) fn key(&self, at: usize) -> Key<'a> {
         let bytes = self.arg(at);
         self.slot.map_or_else(|| Key::from(bytes), |slot| Key { bytes, slot })
     }
 
-    /// Returns true if an argument is this keyword, ignoring case.
+    /// Returns true if the argument at index `at` equals `keyword`, ignoring case.
     pub(super) fn is(&self, at: usize, keyword: &str) -> bool {
         self.args[at].eq_ignore_ascii_case(keyword.as_bytes())
     }
@@ -127,7 +126,7 @@ impl<'a> Db<'a> {
         self.write(key).is_some()
     }
 
-    /// Sets a key without a TTL, if the value fits into the memory budget.
+    /// Sets a key and clears its TTL. Fails if the value does not fit in the memory budget.
     pub fn put<'k>(&mut self, key: impl Into<Key<'k>>, value: Value) -> Result<(), CommandError> {
         let key = key.into();
         self.server.reserve(value.footprint())?;
@@ -138,7 +137,8 @@ impl<'a> Db<'a> {
         Ok(())
     }
 
-    /// Stores a result of `len` elements and replies with that number. An empty result deletes the key.
+    /// Stores `value`, which has `len` elements, and replies with `len`. If the value is empty,
+    /// deletes the key instead.
     pub(super) fn store(&mut self, key: Key<'_>, len: usize, value: Value) -> CommandResult {
         if len == 0 {
             self.delete(key);
@@ -148,7 +148,7 @@ impl<'a> Db<'a> {
         Ok(Reply::Int(len as i64))
     }
 
-    /// Sets a key to a string without a TTL.
+    /// Sets a key to a string value and clears its TTL.
     pub(super) fn put_string<'k>(&mut self, key: impl Into<Key<'k>>, string: &[u8]) {
         let (key, keys) = (key.into(), self.keys_mut());
         keys.insert_string(key, string);
@@ -186,7 +186,7 @@ impl<'a> Db<'a> {
         }
     }
 
-    /// Deletes a list, a set or a sorted set that has lost its last element.
+    /// Deletes the key if it holds an empty list, set or sorted set.
     pub(super) fn remove_if_empty(&mut self, key: Key<'_>) {
         let is_empty = match self.keys().get(key).map(|entry| &entry.value) {
             Some(Value::List(list)) => list.is_empty(),
@@ -220,8 +220,9 @@ impl<'a> Db<'a> {
         reply
     }
 
-    /// Reserves memory for assigning stream entries to a consumer. Each gets a pending entry and is propagated as an
-    /// XCLAIM, with copies of the key, group and consumer names.
+    /// Reserves the memory needed to assign stream entries to a consumer. Each entry is added to
+    /// the pending list and propagated as an XCLAIM command, which requires copies of the key,
+    /// group and consumer names.
     pub(super) fn reserve_claims(
         &mut self,
         entries: usize,
@@ -231,7 +232,7 @@ impl<'a> Db<'a> {
         self.server.reserve(each.saturating_mul(entries as u64))
     }
 
-    /// Reserves memory for the string at a key to reach `length` bytes.
+    /// Reserves the memory needed to grow the string at `key` to `length` bytes.
     pub(super) fn reserve_string(&mut self, key: &[u8], length: usize) -> Result<(), CommandError> {
         let present = match self.keys().get(key).map(|entry| &entry.value) {
             Some(Value::String(bytes)) => bytes.len(),
@@ -243,7 +244,8 @@ impl<'a> Db<'a> {
         }
     }
 
-    /// Checks that a reply of `count` elements fits, none of which is longer than `longest`.
+    /// Checks that a reply with `count` elements of at most `longest` bytes each fits in the memory
+    /// budget.
     pub(super) fn check_elements(
         &mut self,
         count: u64,

@@ -15,7 +15,7 @@ pub const BAD_PASSWORD: &str = "WRONGPASS invalid username-password pair or user
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommandError(Cow<'static, str>);
 
-/// The result of a command that replies at once.
+/// The result of a command that replies immediately.
 pub type CommandResult = Result<Reply, CommandError>;
 
 impl CommandError {
@@ -75,7 +75,7 @@ impl CommandError {
         CommandError::coded(format_args!("ERR {text}"))
     }
 
-    /// Returns the error for a command that Redis has and the simulator lacks.
+    /// Returns the error for a Redis command that the simulator does not implement.
     pub fn not_modelled(command: &str) -> CommandError {
         CommandError::err(format_args!("'{command}' is not modelled here"))
     }
@@ -119,7 +119,8 @@ pub fn database(argument: &[u8]) -> Result<i32, CommandError> {
 /// The valid database indices with the default `databases` setting.
 const DATABASES: std::ops::Range<i32> = 0..16;
 
-/// Checks a database index, and returns true if it is 0, the only database that can hold keys here.
+/// Validates a database index and returns true if it is 0. In the simulator, only database 0 can
+/// hold keys.
 pub fn is_first_database(number: i32) -> Result<bool, CommandError> {
     match number {
         0 => Ok(true),

@@ -75,7 +75,7 @@ pub fn hmget(db: &mut Db<'_>) -> CommandResult {
     values(db, &db.args[2..])
 }
 
-/// Replies with the values of these fields, and nil for those that are missing.
+/// Replies with the value of each field, or nil if the field does not exist.
 pub(super) fn values(db: &mut Db<'_>, fields: &[Vec<u8>]) -> CommandResult {
     let key = db.key(1);
     check_fields(db, fields)?;
@@ -176,7 +176,8 @@ pub fn hrandfield(db: &mut Db<'_>) -> CommandResult {
     })
 }
 
-/// Checks that a reply with the values of these fields fits into memory. A field can be listed any number of times.
+/// Checks that a reply containing the values of `fields` fits in the memory budget. The same field
+/// may be requested any number of times.
 fn check_fields(db: &mut Db<'_>, fields: &[Vec<u8>]) -> Result<(), CommandError> {
     let Some(Value::Hash(hash)) = db.keys().get(db.key(1)).map(|entry| &entry.value) else {
         return Ok(());

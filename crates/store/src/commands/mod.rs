@@ -3,8 +3,8 @@
 //! Each handler takes a [`Db`], which provides the arguments, the keyspace and the services of the
 //! [`DbHost`]. The server has already checked arity, permissions and key slots.
 
-/// Defines `read`, `write` and `write_or_create` for a data type. They return the key's value, or
-/// WRONGTYPE if it has another type.
+/// Defines `read`, `write` and `write_or_create` for a data type. These functions return the key's
+/// value, or a WRONGTYPE error if the key holds a different type.
 macro_rules! accessors {
     ($variant:ident, $type:ty) => {
         pub(super) fn read<'d>(

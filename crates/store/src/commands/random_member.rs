@@ -10,7 +10,8 @@ use crate::text::number;
 /// The `count` and WITHSCORES/WITHVALUES arguments.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SampleArgs {
-    /// `None` returns a single element instead of an array. A negative count allows duplicates.
+    /// The number of elements to return. If this is `None`, the reply is a single element instead
+    /// of an array. A negative count allows duplicates.
     pub(super) count: Option<i64>,
     pub(super) in_pairs: bool,
 }
@@ -40,8 +41,8 @@ impl SampleArgs {
 }
 
 impl Db<'_> {
-    /// Picks random indices among the `len` elements at the command's key. Indices may repeat if
-    /// the count is negative.
+    /// Picks random indices into the collection stored at the command's key, which has `len`
+    /// elements. Indices may repeat if the count is negative.
     pub(super) fn sample_indices(
         &mut self,
         len: usize,

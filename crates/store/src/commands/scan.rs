@@ -1,7 +1,8 @@
 //! SCAN, SSCAN, HSCAN and ZSCAN.
 //!
-//! In Redis the cursor is a hash table bucket. Here it is an index into the ordered keys, so adding
-//! or deleting an earlier key can repeat or skip a key. Redis may repeat keys but never skips them.
+//! In Redis, the cursor identifies a hash table bucket. In the simulator, it is an index into the
+//! ordered keys, so adding or deleting a key before the cursor can make the scan repeat or skip a
+//! key. A real Redis scan may repeat keys but never skips them.
 
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::sorted_set::format_score;
@@ -122,8 +123,8 @@ pub fn zscan(db: &mut Db<'_>) -> CommandResult {
     Ok(page(next, seen.collect()))
 }
 
-/// Returns the next cursor and the range of elements for this call. Compact encodings are returned
-/// in a single call.
+/// Returns the next cursor and the range of elements for this call. A collection with a compact
+/// encoding is returned in full by a single call.
 fn window(cursor: usize, count: usize, len: usize, whole: bool) -> (usize, std::ops::Range<usize>) {
     if whole {
         return (0, 0..len);

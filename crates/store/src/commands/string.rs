@@ -25,7 +25,7 @@ enum Expiry {
     Unspecified,
     /// The KEEPTTL option of SET, or the PERSIST option of GETEX.
     Keyword,
-    /// EX, PX, EXAT, PXAT: the index of the number, and its unit.
+    /// The EX, PX, EXAT or PXAT option. `word` is the index of the argument that holds the time.
     At { word: usize, unit: TimeUnit },
 }
 
@@ -85,7 +85,7 @@ impl SetOptions {
     }
 }
 
-/// Parses the TTL at index `word`. It must be positive.
+/// Parses the TTL argument at index `word` and returns the deadline. The TTL must be positive.
 fn deadline(db: &Db<'_>, word: usize, unit: TimeUnit) -> Result<Millis, CommandError> {
     let invalid = || CommandError::err(format_args!("invalid expire time in {}", db.name));
     let number = db.integer(word)?;
@@ -125,8 +125,9 @@ pub fn set(db: &mut Db<'_>) -> CommandResult {
     Ok(reply)
 }
 
-/// Propagates a SET with a TTL in milliseconds. Before Redis 7 a relative TTL stays relative, so a replica counts
-/// from the time at which it receives the command.
+/// Propagates a SET command with its TTL in milliseconds. Before Redis 7, a relative TTL is not
+/// converted to an absolute time, so the TTL on a replica starts when the replica receives the
+/// command.
 fn propagate_set(db: &mut Db<'_>, key: &[u8], value: &[u8], expiry: Expiry, deadline: Millis) {
     let (keyword, number) = match expiry {
         Expiry::At { unit, .. } if unit.is_absolute => ("PXAT", deadline),

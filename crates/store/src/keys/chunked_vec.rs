@@ -19,7 +19,8 @@ pub struct ChunkedVec<T> {
 
 #[derive(Clone)]
 struct VecChunk<T> {
-    /// Cached so that summing lengths does not dereference every chunk.
+    /// The length of `items`, cached so that the lengths can be summed without dereferencing every
+    /// chunk.
     len: usize,
     items: Arc<Vec<T>>,
 }
@@ -47,8 +48,8 @@ impl<T: Clone> ChunkedVec<T> {
         self.len == 0
     }
 
-    /// Returns the chunk index and offset for position `at`. The end position maps to the last
-    /// chunk.
+    /// Returns the index of the chunk that contains position `at`, and the offset within that
+    /// chunk. The position just past the end belongs to the last chunk.
     fn find(&self, at: usize) -> (usize, usize) {
         let mut rest = at;
         for (number, part) in self.chunks.iter().enumerate() {
@@ -75,7 +76,8 @@ impl<T: Clone> ChunkedVec<T> {
         self.chunks.get(part)?.items.get(at)
     }
 
-    /// Returns an element for modification. The caller must not change its sort order.
+    /// Returns a mutable reference to an element. The caller must not modify the element in a way
+    /// that changes its sort order.
     pub fn get_mut(&mut self, at: usize) -> Option<&mut T> {
         let (part, at) = self.find(at);
         Arc::make_mut(&mut self.chunks.get_mut(part)?.items).get_mut(at)

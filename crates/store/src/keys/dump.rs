@@ -1,7 +1,7 @@
 //! RDB snapshots, as saved to disk or sent to a replica in a full resync (A.9).
 //!
-//! A snapshot is written, transferred and loaded in parts. A loading server processes pending
-//! events at each part boundary.
+//! A snapshot is written, transferred and loaded in parts. While loading, the server pauses after
+//! each part to process pending events.
 
 use crate::id::NodeIx;
 use crate::keys::keyspace::{Keyspace, StoredValue};
@@ -39,12 +39,12 @@ pub struct DumpOffset {
 
 /// The number of bytes that the child process buffers before writing.
 const BLOCK_BYTES: u64 = 16 << 10;
-/// The size of a part. A loading server serves clients once per part
-/// (`loading-process-events-interval-bytes`).
+/// The size of one part of a snapshot. While loading, the server handles client requests after each
+/// part (`loading-process-events-interval-bytes`).
 const PART_BYTES: u64 = 2 << 20;
 /// The throughput for writing, sending or loading an RDB file, in bytes per microsecond.
 const BYTES_PER_MICRO: u64 = 100;
-/// Work shorter than this completes immediately instead of scheduling an event.
+/// Operations that take less time than this complete immediately, without scheduling an event.
 pub const MIN_SCHEDULED_DURATION: Span = Span::millis(1);
 
 /// The `used-mem` field of an RDB file, which Redis logs as 2.58 Mb.
@@ -53,8 +53,8 @@ pub const MEMORY_WHEN_CREATED: u64 = 2_705_326;
 /// The size of an empty Redis 6.2.3 RDB file without replication info: header, AUX fields, EOF
 /// marker and checksum.
 const EMPTY_BYTES: u64 = 92;
-/// The size of the replication AUX fields, excluding the offset. An empty file at offset 0 totals
-/// 175 bytes (A.9).
+/// The size of the replication AUX fields, excluding the offset. With these fields, an empty file
+/// saved at offset 0 is 175 bytes long (A.9).
 const REPLICATION_BYTES: u64 = 81;
 /// The size of the expiry opcode and its timestamp.
 const EXPIRY_BYTES: u64 = 9;
@@ -90,14 +90,14 @@ impl Dump {
         self.bytes() - replication_bytes(&self.keys)
     }
 
-    /// Returns the end of each part. The last one is the end of the file.
+    /// Returns the position at which each part ends. The last position is the end of the file.
     #[must_use]
     pub fn marks(&self) -> &[DumpOffset] {
         &self.marks
     }
 
-    /// Returns the end of the first block that the child process writes, or of the file if it is
-    /// smaller.
+    /// Returns the position at which the first block written by the child process ends. If the file
+    /// is smaller than one block, returns the end of the file.
     #[must_use]
     pub fn first_block(&self) -> DumpOffset {
         let mut block = DumpOffset { bytes: self.end().bytes.min(EMPTY_BYTES), keys: 0 };
@@ -152,7 +152,8 @@ fn head_bytes(keys: &Keyspace) -> u64 {
     libraries + 2 + 1 + rdb::length_bytes(keys.len()) + rdb::length_bytes(keys.expiring())
 }
 
-/// Splits a file with `head` bytes of overhead into parts. Strings are counted uncompressed.
+/// Splits a file into parts. `head` is the size of the file without its keys, in bytes. String
+/// sizes are computed without compression.
 fn marks(keys: &Keyspace, head: u64) -> Vec<DumpOffset> {
     let mut marks = Vec::new();
     let mut at = DumpOffset { bytes: head, keys: 0 };
@@ -196,8 +197,9 @@ mod tests {
 
     #[test]
     fn size_matches_recorded_rdb() {
-        // A real server wrote 304 bytes for 18 keys (50 bytes of names, each with the value `v`) at
-        // offset 541. Its version string was one byte longer.
+        // A real server wrote a 304-byte file for 18 keys at offset 541. The key names totalled 50
+        // bytes and every value was `v`. That server's version string was one byte longer than
+        // ours.
         let mut keys = at(541);
         for number in (2..6).chain(10..24) {
             keys.insert(format!("k{number}").as_bytes(), Value::String(b"v".to_vec()));

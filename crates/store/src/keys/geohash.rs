@@ -129,7 +129,8 @@ impl GeoPoint {
     /// Returns the south-west and north-east corners of the bounding box.
     fn bounding_box(self, half_width: f64, half_height: f64) -> (GeoPoint, GeoPoint) {
         let latitude = (half_height / EARTH_RADIUS).to_degrees();
-        // Use the edge nearer the pole, where the same width spans more degrees.
+        // Use the edge that is closer to the pole, because the same width spans more degrees of
+        // longitude there.
         let parallel = self.latitude + if self.latitude < 0.0 { -latitude } else { latitude };
         let longitude = (half_width / EARTH_RADIUS / parallel.to_radians().cos()).to_degrees();
         let corner = |sign: f64| GeoPoint {

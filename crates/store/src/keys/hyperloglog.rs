@@ -1,8 +1,8 @@
 //! The HyperLogLog cardinality estimator, byte-compatible with Redis.
 //!
-//! Each of the 16,384 registers records the longest run of trailing zeros among its hashes. The
-//! sparse encoding stores runs of equal registers, and is converted to the dense encoding of six
-//! bits per register as it fills up.
+//! Each of the 16,384 registers records the longest run of trailing zeros among the hashes that map
+//! to it. The sparse encoding stores runs of equal registers. When it grows too large, it is
+//! converted to the dense encoding, which uses six bits per register.
 
 use std::iter::repeat_n;
 
@@ -20,7 +20,7 @@ const SPARSE_BYTES: usize = 3_000;
 const SPARSE_VALUE: u8 = 32;
 /// The maximum length of a run of non-zero registers.
 const SPARSE_RUN: usize = 4;
-/// Set in the last byte of the cached cardinality when the cache is stale.
+/// The bit that is set in the last byte of the cached cardinality when the cache is stale.
 const CACHE_STALE: u8 = 0x80;
 
 /// A run of consecutive registers with the same value.
@@ -101,7 +101,8 @@ impl HyperLogLog {
         self.raise(register, pattern.trailing_zeros() as u8 + 1)
     }
 
-    /// Raises a register to at least `value`. Returns true if it changed.
+    /// Sets a register to `value` if its current value is lower. Returns true if the register
+    /// changed.
     fn raise(&mut self, register: usize, value: u8) -> bool {
         if let Registers::Sparse(runs) = &mut self.registers {
             let Some(is_changed) = raise_in_runs(runs, register, value) else {
@@ -221,8 +222,8 @@ fn parse_runs(bytes: &[u8]) -> Option<Vec<RegisterRun>> {
     (runs.iter().map(|run| run.len).sum::<usize>() == REGISTERS).then_some(runs)
 }
 
-/// Raises a register in the sparse encoding. Returns whether it changed, or `None` if the dense
-/// encoding is needed.
+/// Sets a register in the sparse encoding to `value` if its current value is lower. Returns whether
+/// the register changed, or `None` if the update requires the dense encoding.
 fn raise_in_runs(runs: &mut Vec<RegisterRun>, register: usize, value: u8) -> Option<bool> {
     /// The number of runs to scan when merging adjacent equal values, as in Redis.
     const MERGE_SCAN_LEN: usize = 5;

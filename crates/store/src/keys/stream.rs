@@ -84,8 +84,8 @@ pub struct StreamEntry {
     pub words: Vec<Vec<u8>>,
 }
 
-/// The bookkeeping for one listpack node of a real stream. Approximate trimming only removes whole
-/// nodes.
+/// Metadata for one of the listpack nodes in which Redis would store the stream. Nodes are tracked
+/// because approximate trimming only removes whole nodes.
 #[derive(Debug, Clone)]
 pub struct StreamNode {
     /// The master entry, which is the first one added to the node.
@@ -165,7 +165,7 @@ impl Stream {
         }
     }
 
-    /// Appends an entry. Returns false if its ID is not greater than the last one.
+    /// Appends an entry. Returns false if `id` is not greater than the stream's last ID.
     pub fn add(&mut self, id: StreamId, words: Vec<Vec<u8>>) -> bool {
         let newer = id > self.last_id;
         if newer {
@@ -213,8 +213,8 @@ impl Stream {
         follows && is_sorted
     }
 
-    /// Returns the number of entries ever added up to `id`, or `None` if deletions make that
-    /// unknown.
+    /// Returns the number of entries that were ever added up to `id`, or `None` if the number
+    /// cannot be determined because of deletions.
     fn entries_added_up_to(&self, id: StreamId) -> Option<u64> {
         let (len, first) = (self.items.len() as u64, self.items.front().map(|item| item.id));
         match first {
@@ -234,8 +234,8 @@ impl Stream {
         !self.items.is_empty() && self.last_deleted > StreamId::default() && self.last_deleted >= id
     }
 
-    /// Returns the group's `entries-read` counter after it reads `count` more entries ending at
-    /// `id`.
+    /// Returns the value that the group's `entries-read` counter will have after the group reads
+    /// `count` more entries, the last of which is `id`.
     #[must_use]
     pub fn count_up_to(&self, id: StreamId, group: &StreamGroup, count: u64) -> Option<u64> {
         match group.read {
@@ -303,8 +303,8 @@ impl Stream {
         true
     }
 
-    /// Removes the oldest entries and returns their number. If `only_nodes` is set, removes only
-    /// whole nodes and at most that many entries (0 for no limit).
+    /// Removes the oldest entries and returns how many were removed. If `only_nodes` is `Some(n)`,
+    /// only whole nodes are removed, up to a total of `n` entries. `Some(0)` means no limit.
     pub fn trim(&mut self, limit: StreamLimit, only_nodes: Option<usize>) -> usize {
         let excess = match limit {
             StreamLimit::Length(length) => self.items.len().saturating_sub(length),

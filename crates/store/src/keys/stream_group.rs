@@ -53,14 +53,16 @@ pub struct StreamConsumer {
 }
 
 impl StreamGroup {
-    /// Updates a consumer's seen time, creating it if needed. Returns true if it was created.
+    /// Updates the time at which a consumer was last seen, creating the consumer if needed. Returns
+    /// true if the consumer was created.
     pub fn touch_consumer(&mut self, consumer: &[u8], now: Millis) -> bool {
         let is_new = !self.consumers.contains_key(consumer);
         self.consumers.entry(consumer.to_vec()).or_default().seen = now;
         is_new
     }
 
-    /// Marks an entry as pending for a consumer, taking it from its previous owner if it had one.
+    /// Marks an entry as pending for a consumer. If the entry was pending for another consumer, it
+    /// is transferred.
     pub fn deliver(&mut self, id: StreamId, item: PendingItem) {
         self.acknowledge(id);
         if let Some(consumer) = self.consumers.get_mut(&item.consumer) {

@@ -1,8 +1,9 @@
 //! The value types and their encodings.
 //!
-//! The compact encodings of Redis have an order that clients can observe: intsets are sorted
-//! numerically, and ziplist hashes keep insertion order. Hash tables have a random order in Redis,
-//! but here sets use byte order and hashes use insertion order so that runs are deterministic.
+//! Clients can observe the element order of Redis's compact encodings: intsets are sorted
+//! numerically, and ziplist hashes keep insertion order. In Redis, hash tables have a random order.
+//! To keep runs deterministic, the simulator uses byte order for sets and insertion order for
+//! hashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasherDefault, DefaultHasher};
@@ -43,8 +44,8 @@ pub enum Value {
     Stream(Stream),
 }
 
-/// A set. It is converted to a hash table when it gets a non-integer member or grows too large, and
-/// is never converted back.
+/// A set. An intset is converted to a hash table when a non-integer member is added or when it
+/// grows too large. It is never converted back.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Set {
     Integers(BTreeSet<i64>),
@@ -58,8 +59,8 @@ pub struct Hash {
     pub fields: Fields,
     /// True if the hash has outgrown the ziplist encoding.
     pub table: bool,
-    /// The expiry times of fields, or `None` if no field ever had a TTL. Boxed because few hashes
-    /// use it.
+    /// The expiry times of fields, or `None` if no field has ever had a TTL. The map is boxed
+    /// because few hashes need it.
     #[expect(clippy::box_collection, reason = "boxing keeps hashes without field TTLs small")]
     deadlines: Option<Box<BTreeMap<Vec<u8>, Millis>>>,
 }

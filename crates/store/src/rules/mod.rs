@@ -1,9 +1,9 @@
 //! Protocol parameters, version differences and injected defects.
 //!
 //! *Architecture invariant:* code that checks or explains node behaviour takes protocol constants
-//! from this module, never from a node. The constants depend on the [version](Version) only. An
-//! injected [defect](Defect) changes what a node does but not these constants, which is why the
-//! checks can detect it.
+//! from this module, never from a node. The constants depend only on the [version](Version). An
+//! injected [defect](Defect) changes the behaviour of a node but leaves these constants unchanged,
+//! which is why the checks can detect the defect.
 
 pub mod defects;
 mod log_wording;

@@ -1,4 +1,5 @@
-//! Maps a real release of Redis or Valkey, or a user's spelling of one, to a modelled version.
+//! Maps a real Redis or Valkey release, or a version string entered by the user, to a modelled
+//! version.
 
 use std::cmp::Reverse;
 
@@ -21,8 +22,8 @@ pub struct ResolvedVersion {
     /// The canonical name, one of [`Version::ALL`].
     pub name: &'static str,
     pub version: Version,
-    /// A note that tells the user which model was chosen. `None` if the input was already the
-    /// canonical name.
+    /// A note that tells the user which modelled version was chosen. This is `None` if the input
+    /// was already a canonical name.
     pub note: Option<String>,
 }
 
@@ -38,7 +39,7 @@ pub enum UnknownVersion {
 }
 
 impl UnknownVersion {
-    /// Describes the accepted spellings.
+    /// Returns a hint that describes the accepted version formats.
     #[must_use]
     pub fn hint(&self) -> String {
         let names = Version::ALL.map(|(name, _)| name).join(", ");
@@ -47,11 +48,12 @@ impl UnknownVersion {
 }
 
 impl Version {
-    /// Resolves a version as users write it (`6.2`, `redis-7.4`, `v7.2.4`, `7`, `valkey:8.0.2-alpine`) to the modelled
-    /// version with the nearest number. A major number alone selects the newest model of that major release.
+    /// Resolves a user-supplied version string (`6.2`, `redis-7.4`, `v7.2.4`, `7`,
+    /// `valkey:8.0.2-alpine`) to the modelled version with the closest version number. If only a
+    /// major version is given, the newest modelled version in that series is selected.
     ///
     /// # Errors
-    /// If the text names no release of Redis or Valkey that has a cluster mode.
+    /// Fails if `text` is not a Redis or Valkey release that supports cluster mode.
     pub fn resolve(text: &str) -> Result<ResolvedVersion, UnknownVersion> {
         if let Some(&(name, version)) = Version::ALL.iter().find(|(name, _)| *name == text) {
             return Ok(ResolvedVersion { name, version, note: None });
@@ -61,8 +63,9 @@ impl Version {
         Ok(ResolvedVersion { name, version, note: Some(note(text, release, name, version)) })
     }
 
-    /// Returns the model for a release that was detected in a server's output: the model with the nearest number,
-    /// unless another one has exactly the release's cluster rules.
+    /// Returns the modelled version for a release that was detected in a server's output. A version
+    /// with exactly the same cluster rules as the release is preferred. Otherwise, the version with
+    /// the closest number is used.
     #[must_use]
     pub fn nearest(release: Release) -> (&'static str, Version) {
         with_same_rules(release).unwrap_or_else(|| nearest_by_number(release))
@@ -99,10 +102,11 @@ fn is_newer_than_models(release: Release) -> bool {
     series(release) > series(newest_of(is_valkey(release)).1.release())
 }
 
-/// Returns the model with the closest version number, preferring the newer one on a tie.
+/// Returns the modelled version with the closest version number. In case of a tie, the newer
+/// version wins.
 fn nearest_by_number(release: Release) -> (&'static str, Version) {
     let (major, minor) = series(release);
-    // Valkey 7.2 behaves like Redis 7.2, so match it against the Redis models.
+    // Valkey 7.2 behaves like Redis 7.2, so match it against the modelled Redis versions.
     let candidates = models(is_valkey(release) && major > FIRST_VALKEY);
     let nearest = candidates.min_by_key(|(_, version)| {
         let model = series(version.release());
@@ -116,8 +120,8 @@ fn nearest_by_number(release: Release) -> (&'static str, Version) {
     nearest.unwrap_or(Version::ALL[0])
 }
 
-/// Returns a model with exactly the same cluster rules as `release`. Releases newer than every
-/// model never match, because their rules are unknown.
+/// Returns a modelled version with exactly the same cluster rules as `release`. A release that is
+/// newer than every modelled version never matches, because its rules are unknown.
 fn with_same_rules(release: Release) -> Option<(&'static str, Version)> {
     let has_same_rules = |(_, model): &(&str, Version)| model.has_rules_of(release);
     let mut candidates = std::iter::once(nearest_by_number(release)).chain(Version::ALL);
@@ -147,7 +151,7 @@ fn parse(text: &str) -> Result<Release, UnknownVersion> {
     let valkey = match product.trim_end_matches(['-', '_', ':', ' ']) {
         "redis" => false,
         "valkey" => true,
-        // Only Valkey has released 8.1 and 9.x.
+        // Versions 8.1 and 9.x only exist in Valkey.
         "" => !is_modelled(false) && (is_modelled(true) || major > newest_major(false)),
         _ => return Err(unknown()),
     };

@@ -1,7 +1,8 @@
 //! Differences between releases that are not [rules](crate::rules::Rule): commands, options, wording and defaults.
 //!
-//! Code does not compare version numbers. It declares a [`Since`] constant named after the behaviour, or a
-//! [`ByRelease`] table for a value that varies, at the top of the file that needs it.
+//! Code should not compare version numbers directly. Instead, declare a [`Since`] constant named
+//! after the behaviour at the top of the file that needs it. For a value that varies between
+//! releases, declare a [`ByRelease`] table.
 
 use std::fmt;
 
@@ -12,7 +13,8 @@ type Number = (u8, u8);
 /// Valkey was forked from Redis 7.2.
 const FIRST_VALKEY: Number = (7, 2);
 
-/// The first Redis and Valkey releases that have a behaviour. All later releases keep it.
+/// The Redis and Valkey releases that introduced a behaviour. All later releases are assumed to
+/// keep the behaviour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Since {
     redis: Option<Number>,
@@ -26,7 +28,8 @@ impl Since {
     /// Matches every Valkey release and no Redis release.
     pub const VALKEY: Since = Since::valkey(FIRST_VALKEY.0, FIRST_VALKEY.1);
 
-    /// Behaviour added in this Redis release. Valkey inherits it if it predates the fork.
+    /// Describes a behaviour that was added in the given Redis release. If that release predates
+    /// the fork, Valkey has the behaviour too.
     #[must_use]
     pub const fn redis(major: u8, minor: u8) -> Since {
         let valkey =
@@ -34,19 +37,20 @@ impl Since {
         Since { redis: Some((major, minor)), valkey }
     }
 
-    /// Behaviour added in this Redis release that Valkey lacks, even if it predates the fork.
+    /// Describes a behaviour that was added in the given Redis release and is absent from Valkey,
+    /// even if that release predates the fork.
     #[must_use]
     pub const fn redis_only(major: u8, minor: u8) -> Since {
         Since { redis: Some((major, minor)), valkey: None }
     }
 
-    /// Behaviour added in this Valkey release that Redis lacks.
+    /// Describes a behaviour that was added in the given Valkey release and is absent from Redis.
     #[must_use]
     pub const fn valkey(major: u8, minor: u8) -> Since {
         Since { redis: None, valkey: Some((major, minor)) }
     }
 
-    /// Marks the behaviour as also present from this Valkey release on.
+    /// Marks the behaviour as also present in Valkey, starting with the given release.
     #[must_use]
     pub const fn and_valkey(self, major: u8, minor: u8) -> Since {
         Since { valkey: Some((major, minor)), ..self }
@@ -69,19 +73,20 @@ const fn is_at_least(number: Number, first: Number) -> bool {
     number.0 > first.0 || (number.0 == first.0 && number.1 >= first.1)
 }
 
-/// A value that varies between releases: the value in Redis 6.2, then its changes, oldest first.
+/// A value that varies between releases. The first field is the value in Redis 6.2. The second
+/// field lists the later changes, oldest first.
 #[derive(Debug, Clone, Copy)]
 pub struct ByRelease<T: 'static>(pub T, pub &'static [(Since, T)]);
 
 impl<T: Copy> ByRelease<T> {
-    /// Returns the value of the last change that `release` has.
+    /// Returns the value for `release`, taken from the most recent change that applies to it.
     #[must_use]
     pub fn get(&self, release: Release) -> T {
         self.1.iter().rfind(|(since, _)| since.is_in(release)).map_or(self.0, |&(_, value)| value)
     }
 }
 
-/// Formats as, for example, `in Redis 7.4 and Valkey 9.0 and later`.
+/// Formats the releases as a phrase such as `in Redis 7.4 and Valkey 9.0 and later`.
 impl fmt::Display for Since {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let number = |(major, minor): Number| format!("{major}.{minor}");

@@ -1,8 +1,9 @@
-//! Server versions and the rules in which they differ from Redis 6.2.3.
+//! Server versions, and the rules that describe how each version differs from Redis 6.2.3.
 //!
 //! Redis 6.2.3 is the baseline. Each difference has a row in the table below and a condition in the
-//! node code; search for the variant to find it. Timeouts are in [`Timing`], and cluster bus log
-//! messages are in `crates/node/src/bus/log_lines.rs`. `docs/versions.md` documents every rule.
+//! node code. To find the condition, search for the name of the variant. Timeouts are in
+//! [`Timing`], and cluster bus log messages are in `crates/node/src/bus/log_lines.rs`.
+//! `docs/versions.md` documents every rule.
 //!
 //! [`Timing`]: crate::rules::Timing
 
@@ -20,7 +21,7 @@ pub enum Release {
 }
 
 impl Release {
-    /// Returns true for releases before Redis 7.0, which reworded many error messages.
+    /// Returns true for releases before Redis 7.0. Many error messages were reworded in Redis 7.0.
     #[must_use]
     pub const fn is_before_7(self) -> bool {
         matches!(self, Redis(..7, ..))
@@ -349,7 +350,8 @@ impl Rule {
         having.map(|(name, _)| *name).collect()
     }
 
-    /// Returns those version names as a comma-separated list, such as `redis-8.10, valkey-9.1`.
+    /// Returns the names of the versions that have this rule as a comma-separated list, such as
+    /// `redis-8.10, valkey-9.1`.
     #[must_use]
     pub fn versions_text(self) -> String {
         match self.versions()[..] {
@@ -418,7 +420,7 @@ impl Version {
         Version::ALL.iter().find(|(known, _)| *known == name).map(|(_, version)| *version)
     }
 
-    /// Returns true if this version has exactly the rules of a release.
+    /// Returns true if this version has exactly the same rules as `release`.
     pub(super) const fn has_rules_of(self, release: Release) -> bool {
         self.rules == Version::new(release).rules
     }
@@ -466,8 +468,8 @@ impl Version {
         self.release
     }
 
-    /// Returns the rules that differ from the base release, with `true` for added and `false` for
-    /// removed.
+    /// Returns the rules that differ from the base release. Each rule is paired with `true` if it
+    /// was added, or `false` if it was removed.
     pub fn changes(self) -> impl Iterator<Item = (Rule, bool)> {
         let usual = Version::new(self.release);
         let differs = move |rule: &Rule| self.has(*rule) != usual.has(*rule);

@@ -1,14 +1,17 @@
 //! Instruments Lua 5.1 bytecode to charge for instructions whose cost depends on their operands.
 //!
-//! `..` and `<` on long strings, and `...` with many values, are single instructions that no hook can inspect. Each is
-//! preceded here by a call to a meter. Meters are extra upvalues and use extra registers, so a script can neither see
-//! nor replace them, and error messages still name its own variables.
+//! Concatenating (`..`) or comparing (`<`) long strings, and expanding `...` with many values, each
+//! take a single instruction whose operands a hook cannot inspect. This module inserts a call to a
+//! metering function before each of these instructions. The metering functions are stored in extra
+//! upvalues and use extra registers. As a result, a script can neither see nor replace them, and
+//! error messages still refer to the script's own variables.
 //!
 //! The input is always the output of our own compiler (`ldump.c` defines the format), never bytes from a script.
 
 use std::ffi::c_int;
 
-/// The metering functions, in the order that the chunk returned by [`instrument`] takes them.
+/// The metering functions. The chunk returned by [`instrument`] takes them as arguments in this
+/// order.
 #[derive(Clone, Copy)]
 enum OperandMeter {
     /// Called with one operand of a concatenation.
@@ -20,7 +23,7 @@ enum OperandMeter {
 }
 
 const METERS: u32 = 3;
-/// Registers needed for a meter and its two arguments.
+/// The number of Lua registers needed to call a metering function with its two arguments.
 const EXTRA_REGISTERS: u8 = 3;
 /// Lua's `MAXSTACK`.
 const REGISTERS_MAX: u8 = 250;
@@ -29,7 +32,7 @@ const HEADER_BYTES: usize = 12;
 const CONSTANT_BIT: u32 = 1 << 8;
 /// The bias of jump offsets.
 const JUMP_BIAS: i64 = (1 << 17) - 1;
-/// Comparing with a string constant of up to this length is cheap.
+/// String constants up to this length are considered cheap to compare.
 const SHORT_STRING: usize = 64;
 
 mod op {
@@ -53,8 +56,10 @@ mod op {
     pub(super) const VARARG: u32 = 37;
 }
 
-/// Library functions that are C functions on a real server and Lua wrappers here. A tail call to a Lua function drops
-/// the caller's frame, and with it the line number of an error, so tail calls to these names become ordinary calls.
+/// Library functions that are implemented in C on a real server, but have Lua wrappers in the
+/// simulator. A tail call to a Lua function drops the caller's stack frame, so errors would lose
+/// their line number. To prevent this, tail calls to these functions are converted to ordinary
+/// calls.
 const WRAPPED: [&str; 24] = [
     "byte",
     "concat",
@@ -129,7 +134,7 @@ struct LuaPrototype<'a> {
     /// The type tag and the content of each constant.
     constants: Vec<(u8, &'a [u8])>,
     children: Vec<LuaPrototype<'a>>,
-    /// The line of each instruction.
+    /// The source line of each instruction.
     lines: Vec<usize>,
     /// The name of each local variable, and the instructions at which its scope starts and ends.
     locals: Vec<(&'a [u8], usize, usize)>,
@@ -140,8 +145,9 @@ const BOOLEAN: u8 = 1;
 const NUMBER: u8 = 3;
 const STRING: u8 = 4;
 
-/// Returns a chunk that takes the meters and returns the instrumented main function of `chunk`. Returns `None` if a
-/// function would exceed Lua's limits on registers or jump distances.
+/// Instruments the main function of `chunk`. The result is a new chunk that takes the metering
+/// functions as arguments and returns the instrumented function. Returns `None` if a function would
+/// exceed Lua's limits on registers or jump distances.
 pub(super) fn instrument(chunk: &[u8]) -> Option<Vec<u8>> {
     let (header, body) = chunk.split_at_checked(HEADER_BYTES)?;
     let mut main = ChunkReader(body).prototype()?;
@@ -164,10 +170,11 @@ pub(super) fn instrument(chunk: &[u8]) -> Option<Vec<u8>> {
 impl LuaPrototype<'_> {
     fn instrument(&mut self) -> Option<()> {
         let (mut code, mut lines) = (Vec::new(), Vec::new());
-        // The new position of each old instruction, including the meter calls before it.
+        // The new position of each original instruction. If metering calls were inserted before the
+        // instruction, this is the position of the first call.
         let mut moved = Vec::new();
         let mut jumps = Vec::new();
-        // Tracks whether each register was last loaded from the name of a wrapped function.
+        // Tracks which registers were last loaded with one of the functions named in `WRAPPED`.
         let mut is_wrapped = [false; 256];
         while let Some(&instruction) = self.code.get(moved.len()) {
             let at = moved.len();
@@ -188,7 +195,8 @@ impl LuaPrototype<'_> {
                     is_wrapped[a as usize] = constant.is_some_and(|it| self.names_wrapper(it));
                 }
                 op::MOVE | op::GETUPVAL | op::CALL => is_wrapped[a as usize] = false,
-                // The compiler puts a RETURN of all results after each tail call.
+                // The compiler always follows a tail call with a RETURN instruction that returns
+                // all results.
                 op::TAILCALL if is_wrapped[a as usize] => {
                     code[last] = LuaInstruction::new(op::CALL, a, instruction.b(), 0);
                 }
@@ -221,7 +229,7 @@ impl LuaPrototype<'_> {
         self.children.iter_mut().try_for_each(LuaPrototype::instrument)
     }
 
-    /// Appends the meter calls that an instruction needs.
+    /// Appends the calls to the metering functions that must precede `instruction`.
     fn call_meters(&self, instruction: LuaInstruction, code: &mut Vec<LuaInstruction>) {
         let base = u32::from(self.registers);
         let mut call = |meter: OperandMeter, operands: &[u32]| {
@@ -234,7 +242,8 @@ impl LuaPrototype<'_> {
                     None => LuaInstruction::new(op::MOVE, register, operand, 0),
                 });
             }
-            // One more than the number of arguments, or zero for "up to the top of the stack".
+            // CALL expects the number of arguments plus one. Zero means that the arguments extend
+            // to the top of the stack.
             let mut count = operands.len() as u32 + 1;
             if matches!(meter, OperandMeter::Vararg) {
                 code.push(LuaInstruction::new(op::VARARG, base + 1, 0, 0));

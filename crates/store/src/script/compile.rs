@@ -11,7 +11,7 @@ use super::bytecode;
 /// The chunk name of the sandbox's own Lua code.
 pub(super) const SANDBOX: &str = "=sandbox";
 
-/// The functions that instrumented code calls: see [`bytecode`].
+/// The metering functions that instrumented code calls. See [`bytecode`].
 pub(super) type OperandMeters = (Function, Function, Function);
 
 /// Checks the syntax of a script, and returns the compiler's message if it is invalid.
@@ -20,14 +20,15 @@ pub(super) fn check_syntax(text: &[u8], name: &str) -> std::result::Result<(), S
     lua.set_memory_limit(HEAP_MAX).and_then(|_| parse(&lua, text, name)).map(drop).map_err(message)
 }
 
-/// Compiles and instruments Lua source. The inner error is the message of a syntax error.
+/// Compiles and instruments Lua source code. If the source has a syntax error, the inner `Result`
+/// holds the error message.
 pub(super) fn metered(
     lua: &Lua,
     text: &[u8],
     name: &str,
     meters: OperandMeters,
 ) -> Result<std::result::Result<Function, String>> {
-    /// The peak memory of instrumenting a chunk, as a multiple of its size.
+    /// The peak memory needed to instrument a chunk, as a multiple of the chunk's size.
     const EXPANSION: usize = 16;
     let budget = ScriptBudget::of(lua);
     budget.spend(text.len().saturating_mul(SOURCE_BYTE_COST).saturating_add(name.len()))?;
@@ -43,7 +44,7 @@ pub(super) fn metered(
     lua.load(chunk).set_name(name).set_mode(ChunkMode::Binary).call(meters).map(Ok)
 }
 
-/// Compiles source text. Bytecode is refused, because Lua does not verify it.
+/// Compiles source text. Precompiled bytecode is rejected because Lua does not verify it.
 fn parse(lua: &Lua, text: &[u8], name: &str) -> Result<Function> {
     // The parser does not protect the chunk name from the garbage collector (CVE-2025-49844). Strings are interned, so
     // this reference keeps the parser's copy alive.
@@ -58,7 +59,8 @@ fn message(error: Error) -> String {
     }
 }
 
-/// Lua code of the sandbox. It runs in every interpreter, but is parsed only once.
+/// A piece of the sandbox's own Lua code. The code runs in every interpreter, but is only parsed
+/// once.
 pub(super) struct SandboxChunk {
     source: &'static str,
     bytecode: OnceLock<Vec<u8>>,
@@ -73,8 +75,8 @@ impl SandboxChunk {
         let bytecode = match self.bytecode.get() {
             Some(bytecode) => bytecode,
             None => {
-                // Use a separate interpreter, so that the first script starts with the same heap as
-                // later ones.
+                // Parse in a separate interpreter, so that the first script starts with the same
+                // heap as all later scripts.
                 let parser = Lua::new_with(StdLib::NONE, LuaOptions::new())?;
                 let bytecode = parse(&parser, self.source.as_bytes(), SANDBOX)?.dump(false);
                 self.bytecode.get_or_init(|| bytecode)

@@ -1,5 +1,5 @@
-//! Loading of function libraries. While it loads, a library can do little more than register
-//! functions.
+//! Loading of function libraries. While a library is being loaded, its code has access to a
+//! restricted API that mainly allows registering functions.
 //!
 //! Because every call gets a fresh interpreter, the library is loaded again for each FCALL.
 

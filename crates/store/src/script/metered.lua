@@ -1,7 +1,9 @@
--- Wraps the C functions of Lua whose cost depends on their arguments, so that they charge the script's budget.
--- Returns the meters that instrumented code calls (bytecode.rs).
+-- Wraps the C functions in Lua's standard library whose cost depends on their arguments, so that
+-- the cost is charged to the script's budget. Returns the metering functions that instrumented code
+-- calls (see bytecode.rs).
 --
--- Scripts can change the libraries and, in Redis 6.2, the environment of a function. So the wrappers use only upvalues.
+-- Scripts can modify the libraries and, in Redis 6.2, the environment of a function. The wrappers
+-- therefore only use upvalues.
 local native = ...
 local error, next, pcall, rawget, select, tonumber, type = error, next, pcall, rawget, select, tonumber, type
 local spend, locate, to_int, COPIED_BYTES = native.spend, native.locate, native.to_int, native.COPIED_BYTES
@@ -17,7 +19,8 @@ local function charge(units)
     end
 end
 
--- Takes the results of a `pcall` of a C function. Rethrows an error as if the script had called the function itself.
+-- Handles the results of calling a C function through `pcall`. An error is rethrown as if the
+-- script had called the function directly.
 local function check(ok, ...)
     if ok then
         return ...
@@ -34,7 +37,8 @@ local function is_text(value)
     return kind == "string" or kind == "number"
 end
 
--- Converts an argument like `luaL_optint`. An invalid one also gives the default: the C function rejects it.
+-- Converts an argument to an integer, like `luaL_optint`. An invalid argument also yields the
+-- default, since the C function will reject it anyway.
 local function int(value, default)
     value = tonumber(value)
     if not value then
@@ -45,8 +49,8 @@ local function int(value, default)
     return to_int(value)
 end
 
--- Replaces a function with one that first calls `meter` with the same arguments. `select(1, ...)` avoids a tail call,
--- which would drop the frame that `locate` needs.
+-- Replaces a function with a wrapper that first calls `meter` with the same arguments.
+-- `select(1, ...)` prevents a tail call, which would drop the stack frame that `locate` needs.
 local function wrap(library, name, meter)
     local original = library[name]
     library[name] = function(...)
@@ -155,7 +159,7 @@ function string.gsub(...)
         local matches, matched = charge_gsub(text, pattern, int(most, 2 ^ 31))
         -- Each `%0` in the replacement takes two bytes and expands to the whole match.
         charge(length(text) / COPIED_BYTES + length(replacement) * (matches + matched / COPIED_BYTES / 2))
-        -- Callbacks run without `pcall`, so that their errors keep their own line.
+        -- Callbacks are called without `pcall`, so that their errors keep the original line number.
         if type(replacement) == "function" then
             return gsub(text, pattern, function(...)
                 return (copied((replacement(...))))
@@ -235,7 +239,8 @@ wrap(table, "maxn", function(list)
     end
 end)
 
--- These C loops are metered by the instructions of their callback, which therefore has to be a Lua function.
+-- These functions loop in C, so their cost is measured by counting the instructions of their
+-- callback. The callback must therefore be a Lua function.
 local function in_lua(callback)
     return function(a, b)
         return (callback(a, b))

@@ -47,7 +47,8 @@ const STRICT_SANDBOX: Since = Since::redis(7, 0);
 /// Since Redis 7.0, errors are tables with an `err` field, and their text starts with an error
 /// code.
 const STRUCTURED_ERRORS: Since = Since::redis(7, 0);
-/// Since Valkey 9.0, errors omit the digest, and name the command that killed the script.
+/// Since Valkey 9.0, script errors omit the digest, and the error for a killed script names the
+/// command that killed it.
 const REWORDED_ERRORS: Since = Since::valkey(9, 0);
 
 /// The server interface available to a running script.
@@ -56,9 +57,10 @@ pub trait ScriptHost {
     fn call(&mut self, command: Args) -> Result<Reply, String>;
     /// Returns an estimate of the bytes that commands have scanned or allocated since the last call.
     fn take_processed_bytes(&mut self) -> u64;
-    /// Reports the size of the Lua heap, and returns the size to which it may grow.
+    /// Reports the current size of the Lua heap. Returns the maximum size that the heap may grow
+    /// to.
     fn heap_allowance(&mut self, heap: u64) -> u64;
-    /// Returns true if the memory budget has refused a command of this script.
+    /// Returns true if one of the script's commands was rejected for exceeding the memory budget.
     fn is_out_of_memory(&self) -> bool;
     /// Returns true if the client's ACL user may run `command`.
     fn allows(&self, command: &Args) -> Result<bool, String>;
@@ -89,7 +91,7 @@ pub struct ScriptCall<'a> {
     pub arguments: &'a [Vec<u8>],
     /// The release whose API and errors are modelled.
     pub release: Release,
-    /// The work budget, in units of about one instruction.
+    /// The script's work budget. One unit corresponds to roughly one Lua instruction.
     pub work: u64,
 }
 
@@ -104,7 +106,8 @@ pub enum ScriptEnding {
     OutOfMemory,
 }
 
-/// Scripts run on their own stack, so that the depth limits of Lua and of [`budget`] are safe on any thread.
+/// The size of the separate stack that scripts run on. With a dedicated stack, the recursion limits
+/// of Lua and [`budget`] are safe on any thread.
 const STACK_BYTES: usize = 32 << 20;
 
 static METERED: SandboxChunk = SandboxChunk::new(include_str!("metered.lua"));
@@ -137,7 +140,7 @@ impl ScriptMode {
     }
 }
 
-/// Runs a script whose syntax is valid.
+/// Runs a script. Its syntax must already have been checked.
 pub fn run(
     call: ScriptCall<'_>,
     host: &mut dyn ScriptHost,
@@ -147,7 +150,8 @@ pub fn run(
     (run.reply(), run.ending())
 }
 
-/// Loads a library and returns its functions, or the error for the client.
+/// Loads a library and returns its functions. On failure, returns the error message to send to the
+/// client.
 pub fn functions_of(
     call: ScriptCall<'_>,
     host: &mut dyn ScriptHost,
@@ -189,7 +193,8 @@ impl ScriptRun<'_> {
     fn reply(&self) -> Reply {
         stacker::grow(STACK_BYTES, || self.execute()).unwrap_or_else(|error| {
             let error = ScriptError::from(&error);
-            // Outside of a protected call, only a limit or a failed allocation raises an error.
+            // Outside a protected call, an error can only come from an exceeded limit or a failed
+            // allocation.
             let _ = self.check_limits(error.text.as_bytes());
             Reply::err(error.text)
         })
@@ -206,7 +211,8 @@ impl ScriptRun<'_> {
         }
     }
 
-    /// Reports the size of the heap to the host, and limits it to the rest of the run's memory budget.
+    /// Reports the heap size to the host, and limits the heap to the memory that remains in the
+    /// run's budget.
     fn share_memory(&self, lua: &Lua) -> mlua::Result<()> {
         let mut host = self.host.borrow_mut();
         if host.is_out_of_memory() {
@@ -288,7 +294,8 @@ impl ScriptRun<'_> {
         })
     }
 
-    /// Fails if the script has exceeded a limit, given the message of an error that it has raised.
+    /// Checks whether the script has exceeded a limit after it raised an error. `message` is the
+    /// text of that error.
     fn check_limits(&self, message: &[u8]) -> mlua::Result<()> {
         match message == OUT_OF_MEMORY.as_bytes() {
             true => Err(self.budget.run_out_of_memory()),
@@ -445,10 +452,12 @@ impl ScriptRun<'_> {
     }
 }
 
-/// The location in Redis 6.2's own error handler, which fails on non-string errors.
+/// The source location inside Redis 6.2's error handler at which the handler fails if the error is
+/// not a string.
 const HANDLER: &str = "@err_handler_def:9";
 
-/// Wraps Lua's library functions so that they charge the budget, and returns the meters for instrumented code.
+/// Wraps Lua's library functions so that their cost is charged to the script's budget. Returns the
+/// metering functions that instrumented code calls.
 fn install_meters(lua: &Lua, native: &Table) -> mlua::Result<OperandMeters> {
     native.raw_set("COPIED_BYTES", COPIED_BYTES)?;
     native.raw_set("HOOK_PERIOD", budget::HOOK_PERIOD)?;
@@ -463,7 +472,7 @@ fn install_meters(lua: &Lua, native: &Table) -> mlua::Result<OperandMeters> {
         let name = name.to_string_lossy();
         // A chunk name is a C string.
         let name = name.split('\0').next().unwrap_or_default();
-        // A syntax error becomes `nil, message`.
+        // A syntax error is returned to the script as `nil, message`.
         compile::metered(lua, &text.as_bytes(), name, shared.clone())
     };
     native.raw_set("compile", budget::function(lua, compile)?)?;

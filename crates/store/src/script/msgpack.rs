@@ -42,8 +42,9 @@ fn pack_all(lua: &Lua, values: MultiValue) -> Result<mlua::LuaString> {
     lua.create_string(out)
 }
 
-/// Writes a length header. `short` is the inline tag and its limit, and `forms` are the tags for 1,
-/// 2 and 4-byte lengths (0 if there is no 1-byte form).
+/// Writes a length header. `short` holds the tag and the length limit of the form that stores the
+/// length in the tag byte. `forms` holds the tags for 1-, 2- and 4-byte lengths. Its first element
+/// is 0 if there is no 1-byte form.
 fn head(length: usize, short: (u8, usize), forms: [u8; 3], out: &mut Vec<u8>) {
     match length {
         _ if length < short.1 => out.push(short.0 | length as u8),
@@ -129,8 +130,8 @@ fn pack_table(lua: &Lua, table: &Table, nesting: usize, out: &mut Vec<u8>) -> Re
     })
 }
 
-/// Decodes values starting at offset `from`. With a `limit`, the first result is the next offset,
-/// or -1 at the end of the input.
+/// Decodes values starting at offset `from`. If `limit` is set, the first return value is the
+/// offset of the next value, or -1 at the end of the input.
 fn unpack(lua: &Lua, text: &mlua::LuaString, from: i64, limit: Option<i64>) -> Result<MultiValue> {
     let text = text.as_bytes();
     let begin = usize::try_from(from).ok().filter(|from| *from <= text.len());
@@ -180,7 +181,7 @@ impl<'a> PackReader<'a> {
         ScriptError::located(self.lua, text)
     }
 
-    /// Creates a table and fills it one level deeper.
+    /// Creates a table and calls `fill` to populate it, with the nesting depth increased by one.
     fn table(&mut self, fill: impl FnOnce(&mut Self, &Table) -> Result<()>) -> Result<Value> {
         self.budget.spend(TABLE_COST)?;
         if self.depth == DEPTH_MAX {

@@ -18,8 +18,8 @@ enum PackedPart {
     Padding,
     /// A NUL-terminated string.
     Terminated,
-    /// A fixed-length string. Length 0 means the whole string when packing, and the previous value
-    /// when unpacking.
+    /// A fixed-length string. When packing, a length of 0 means the whole string. When unpacking,
+    /// it means that the previously read value is the length.
     Text(usize),
 }
 

@@ -1,8 +1,9 @@
 //! The cost of Lua pattern matching.
 //!
-//! Lua's matcher is C code that backtracks without limit and cannot be interrupted. The sandbox therefore first runs the
-//! same search here, counting steps and recursion depth, and calls the C function only if it is affordable. All results
-//! and error messages still come from the C function.
+//! Lua's matcher is C code that backtracks without limit and cannot be interrupted. The sandbox
+//! therefore runs the same search in Rust first, counting the steps and the recursion depth. The C
+//! function is only called if the search stays within the limits. All results and error messages
+//! still come from the C function.
 
 use mlua::{Lua, LuaString, Result, Table};
 
@@ -11,12 +12,13 @@ use super::error::ScriptError;
 
 /// Lua's `LUA_MAXCAPTURES`.
 const CAPTURES_MAX: usize = 32;
-/// The cost of one matcher step, allowing for the search running both here and in C.
+/// The cost of one matcher step. It accounts for the search running twice, once in Rust and once in
+/// C.
 const STEP_COST: usize = 4;
 
 /// Registers the pattern cost functions with the sandbox.
 pub(super) fn register(lua: &Lua, native: &Table) -> Result<()> {
-    // Charges for `string.find` and `string.match`.
+    // Charges the cost of `string.find` or `string.match` to the script.
     let find =
         |lua: &Lua, (text, pattern, init, plain): (LuaString, LuaString, f64, Option<bool>)| {
             let (text, pattern) = (text.as_bytes(), pattern.as_bytes());
@@ -25,7 +27,8 @@ pub(super) fn register(lua: &Lua, native: &Table) -> Result<()> {
             let from = usize::try_from(init.max(1) - 1).unwrap_or(usize::MAX).min(text.len());
             charge(lua, &text, &pattern, |search| {
                 let is_special = |byte: &u8| b"^$*+?.([%-".contains(byte);
-                // `string.match` passes no flag: it never searches for plain text.
+                // `string.match` does not pass the `plain` flag, because it never searches for
+                // plain text.
                 match plain.is_some_and(|plain| plain || !search.pattern.iter().any(is_special)) {
                     true => search.plain(&pattern, from),
                     false => search.first(from, search.is_anchored()).map(drop),
@@ -33,7 +36,7 @@ pub(super) fn register(lua: &Lua, native: &Table) -> Result<()> {
             })
         };
     native.raw_set("charge_find", budget::function(lua, find)?)?;
-    // Charges for one iteration of `string.gmatch` and returns the next offset.
+    // Charges the cost of one `string.gmatch` iteration to the script, and returns the next offset.
     let gmatch = |lua: &Lua, (text, pattern, mut from): (LuaString, LuaString, usize)| {
         charge(lua, &text.as_bytes(), &pattern.as_bytes(), |search| {
             if let Some((start, end)) = search.first(from, false)? {
@@ -44,7 +47,8 @@ pub(super) fn register(lua: &Lua, native: &Table) -> Result<()> {
         Ok(from)
     };
     native.raw_set("charge_gmatch", budget::function(lua, gmatch)?)?;
-    // Charges for `string.gsub` and returns the number of matches and their total length.
+    // Charges the cost of `string.gsub` to the script. Returns the number of matches and their
+    // total length.
     let gsub = |lua: &Lua, (text, pattern, most): (LuaString, LuaString, i64)| {
         let (mut matches, mut length, mut from) = (0, 0, 0);
         charge(lua, &text.as_bytes(), &pattern.as_bytes(), |search| {
@@ -80,7 +84,7 @@ fn charge(
     let outcome = run(&mut search);
     budget.spend(search.cost)?;
     match outcome {
-        // This is the error message of Lua 5.2, which introduced the limit.
+        // Use the same error message as Lua 5.2, which introduced this limit.
         Err(SearchStop::TooDeep) => Err(ScriptError::plain("pattern too complex")),
         _ => Ok(()),
     }
@@ -121,7 +125,8 @@ impl PatternSearch<'_> {
         self.pattern.first() == Some(&b'^')
     }
 
-    /// Searches for plain text: one `memcmp` wherever the first byte matches.
+    /// Searches for plain text. Like the C function, this compares the rest of the needle at every
+    /// position where the first byte matches.
     fn plain(&mut self, needle: &[u8], mut from: usize) -> SearchResult<()> {
         let Some(&first) = needle.first() else { return Ok(()) };
         let end = (self.text.len() + 1).saturating_sub(needle.len());
@@ -138,7 +143,8 @@ impl PatternSearch<'_> {
         Ok(())
     }
 
-    /// Compares the text at an offset with `expected`, and charges up to the first difference.
+    /// Compares the text at offset `at` with `expected`. Only the bytes up to the first difference
+    /// are charged to the budget.
     fn continues_with(&mut self, at: usize, expected: &[u8]) -> SearchResult<bool> {
         const CHUNK: usize = 8 * COPIED_BYTES;
         let Some(found) = self.text.get(at..at + expected.len()) else { return Ok(false) };
@@ -227,7 +233,7 @@ impl PatternSearch<'_> {
             b'%' => end += 1,
             b'[' => {
                 end += usize::from(self.pattern.get(end) == Some(&b'^'));
-                // The first member may be a `]`.
+                // A `]` at the start of the set is a literal character.
                 while let Some(&member) = self.pattern.get(end) {
                     end += if member == b'%' { 2 } else { 1 };
                     if self.pattern.get(end) == Some(&b']') {
@@ -360,7 +366,7 @@ fn in_class(class: &[u8], byte: u8) -> bool {
     }
 }
 
-/// Tests a byte against the members of a set, which are followed by the closing bracket.
+/// Tests a byte against the members of a set. `members` must include the closing bracket.
 fn in_set(mut members: &[u8], byte: u8) -> bool {
     loop {
         let (is_member, length) = match *members {
@@ -407,7 +413,8 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(3_000))]
-        /// The estimated cost is only correct if both matchers take the same path.
+        /// The cost estimate is only correct if the Rust matcher takes the same path as the C
+        /// matcher.
         #[test]
         fn the_search_agrees_with_the_c_matcher(
             items in prop::collection::vec(select(ITEMS), 0..7),

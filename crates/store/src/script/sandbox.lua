@@ -22,7 +22,8 @@ function G.pcall(...)
     return caught(pcall(...))
 end
 
--- An exceeded limit ends the script even if the handler has failed, or was never called.
+-- A script that has exceeded a limit must be terminated, even if its error handler failed or was
+-- never called.
 local function handled(ok, ...)
     if not ok then
         native.caught((...))
@@ -64,7 +65,8 @@ function G.load(read, name)
     return G.loadstring(text_of(parts), name or "=(load)")
 end
 
--- Real addresses vary between runs, so objects get sequential fake ones on first use.
+-- Real memory addresses vary between runs, so each object is assigned a sequential fake address on
+-- first use.
 local numbers, count = setmetatable({}, { __mode = "k" }), 0
 function G.tostring(...)
     local value = ...
@@ -96,8 +98,10 @@ if G.print then
     function G.print() end
 end
 
--- Finalizers run with hooks disabled, where no budget applies, and while the interpreter closes (CVE-2024-46981). So a
--- script never gets the metatable of a proxy, only a stand-in that receives every event except `__gc`.
+-- Finalizers are unsafe because they run with hooks disabled, so the budget does not apply to them.
+-- They also run while the interpreter is closing (CVE-2024-46981). A script therefore never gets
+-- the real metatable of a proxy. It gets a substitute table, to which every metamethod except
+-- `__gc` is forwarded.
 if G.newproxy then
     local events = { "add", "sub", "mul", "div", "mod", "pow", "unm", "concat", "len", "lt", "le", "call" }
     function G.newproxy(kind)
@@ -181,8 +185,9 @@ protect(G, {
     end,
 })
 
--- Returns a function that loads a library and then calls its function `name`, unless that is empty.
--- While loading, the library only sees `api`. Its functions see the normal script globals.
+-- Returns a function that loads a library and then calls the library function `name`. If `name` is
+-- empty, no function is called. While the library is loading, it can only access `api`. The
+-- functions that it registers can access the normal script globals.
 local function open(load, api, callbacks, name)
     protect(api, {
         __index = function(_, member)

@@ -67,7 +67,7 @@ pub(super) fn globals<'scope, 'env: 'scope>(
     scope: &'scope Scope<'scope, 'env>,
 ) -> Result<Table> {
     let globals = lua.create_table()?;
-    // Functions receive keys and arguments as parameters instead.
+    // Functions receive their keys and arguments as parameters instead of globals.
     if run.call.mode == ScriptMode::Script {
         globals.raw_set("KEYS", sequence(lua, run.call.keys)?)?;
         globals.raw_set("ARGV", sequence(lua, run.call.arguments)?)?;
@@ -147,7 +147,8 @@ fn set_versions(redis: &Table, release: Release) -> Result<()> {
 }
 
 impl ScriptRun<'_> {
-    /// Formats an API error. Redis 6.2 prefixes the source line, and later releases prefix `ERR`.
+    /// Formats an API error. Redis 6.2 prefixes the message with the source line, while later
+    /// releases prefix it with `ERR`.
     fn refusal(&self, lua: &Lua, text: &str) -> String {
         if STRUCTURED_ERRORS.is_in(self.call.release) {
             return format!("ERR {text}");
@@ -171,7 +172,8 @@ impl ScriptRun<'_> {
     fn call(&self, lua: &Lua, args: MultiValue, raises: bool) -> Result<Value> {
         self.charge_copy(lua, &args)?;
         let command = self.command_args(&args);
-        // mlua can refer to only 8,000 values at once, and the reply needs some of them.
+        // mlua can only hold references to 8,000 values at once, so release the arguments before
+        // converting the reply.
         drop(args);
         self.share_memory(lua)?;
         let reply = command.and_then(|command| self.host.borrow_mut().call(command));
@@ -195,7 +197,8 @@ impl ScriptRun<'_> {
         }
     }
 
-    /// Charges for a command or log line that copies these arguments, before they are copied.
+    /// Charges the script for copying these arguments into a command or a log line. Call this
+    /// before making the copy.
     fn charge_copy(&self, lua: &Lua, args: &MultiValue) -> Result<usize> {
         let lengths = args.iter().filter_map(Value::as_string).map(|text| text.as_bytes().len());
         let bytes = lengths.fold(0, usize::saturating_add);

@@ -1,4 +1,5 @@
-//! Finds the script's position on the call stack, and keeps the sandbox's own frames out of error messages.
+//! Finds the script's current source location by inspecting the call stack. The sandbox's own stack
+//! frames are hidden from error messages.
 
 use mlua::Lua;
 
@@ -28,7 +29,8 @@ impl CallFrame {
 
 /// Returns the callers of the running native function, innermost first.
 fn frames(lua: &Lua) -> impl Iterator<Item = CallFrame> {
-    /// Lua counts each tail call as a frame, so a stack can have billions.
+    /// The maximum number of frames to inspect. Lua counts each tail call as a frame, so a stack
+    /// can have billions of frames.
     const FRAMES_MAX: usize = 32;
     (1..FRAMES_MAX).map_while(|level| {
         lua.inspect_stack(level, |frame| {
@@ -60,8 +62,9 @@ pub(super) fn error_location(lua: &Lua) -> String {
     "@user_script:-1".to_owned()
 }
 
-/// Rewrites the error of a C function that a sandbox wrapper has called through `pcall`. The result has the position,
-/// function name and argument number that Lua would report without the wrapper.
+/// Rewrites an error raised by a C function that a sandbox wrapper called through `pcall`. The new
+/// message has the source location, function name and argument number that Lua would report without
+/// the wrapper.
 pub(super) fn locate(lua: &Lua, message: &[u8]) -> Vec<u8> {
     let mut frames = frames(lua).peekable();
     let wrapper = std::iter::from_fn(|| frames.next_if(CallFrame::is_sandbox)).last();
@@ -78,13 +81,14 @@ pub(super) fn locate(lua: &Lua, message: &[u8]) -> Vec<u8> {
     [prefix.as_bytes(), renamed.as_ref().map_or(message, String::as_bytes)].concat()
 }
 
-/// Replaces a position in the sandbox at the start of an error message with the script's current position. Returns
-/// `None` if the message has no such position.
+/// If an error message starts with a source location inside the sandbox, replaces that location
+/// with the script's current location. Otherwise returns `None`.
 pub(super) fn without_sandbox(lua: &Lua, message: &[u8]) -> Option<Vec<u8>> {
     let rest = message.strip_prefix(&SANDBOX.as_bytes()[1..])?.strip_prefix(b":")?;
     let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let rest = rest[digits..].strip_prefix(b": ")?;
-    // On a real server `table.sort` compares in C, where errors have no position.
+    // On a real server, `table.sort` compares elements in C code, so its comparison errors have no
+    // source location.
     let caller = frames(lua).find(CallFrame::is_script);
     let caller = caller.filter(|_| !rest.starts_with(b"attempt to compare"));
     Some([caller.map(|caller| caller.prefix).unwrap_or_default().as_bytes(), rest].concat())

@@ -87,13 +87,14 @@ fn a_script_cannot_catch_the_kill_and_continue() {
             "local function spin() while true do end end while true do {body} end"
         ));
     }
-    // No single coroutine runs long enough for the hook.
+    // None of the coroutines runs long enough to trigger the instruction hook.
     assert_endless(
         "local function f(n) if n > 0 then for i = 1, 9 do coroutine.wrap(f)(n - 1) end end end f(30)",
     );
 }
 
-/// Each loop has too few instructions to spend the budget, so it ends only if the operation itself is charged.
+/// The loops execute too few instructions to exhaust the budget, so a script is only stopped if the
+/// cost of the operation itself is charged.
 #[test]
 fn operations_on_large_values_are_charged() {
     const SETUP: &str = "local s = ('1'):rep(400000) local z = s .. 'z' \
@@ -228,7 +229,7 @@ fn the_heap_and_native_buffers_are_limited() {
         let expected = (Reply::err(OUT_OF_MEMORY), ScriptEnding::OutOfMemory);
         assert_eq!(execute(text, REDIS_7, WORK_MAX, 4 << 20), expected, "{text}");
     }
-    // The interpreter's own limit fails only the script.
+    // Exceeding the interpreter's own memory limit only causes the script to fail.
     let own_limit = execute("return ('x'):rep(1e9)", REDIS_7, WORK_MAX, u64::MAX);
     assert_eq!(own_limit, (Reply::err(OUT_OF_MEMORY), ScriptEnding::Finished));
 }
@@ -263,13 +264,14 @@ fn instrumented_code_computes_the_same() {
         local a, b = setmetatable({}, meta), setmetatable({}, meta) \
         return join(a .. b, tostring(a < b), tostring(up > up), unpack(parts))";
     assert_eq!(eval(text), Reply::bulk("catutrueufalseulowuhighuhighu3uu2uu"));
-    // A constructor this long stores its batch number in a word that is not an instruction.
+    // For a table constructor this long, Lua stores the batch number in a separate word of the
+    // bytecode, which must not be treated as an instruction.
     let long =
         format!("local a = 'a' local t = {{{} a .. a}} return #t .. t[#t]", "1,".repeat(30_000));
     assert_eq!(eval(&long), Reply::bulk("30001aa"));
 }
 
-/// The expected messages are those of Redis 7.0.15.
+/// The expected messages come from Redis 7.0.15.
 #[test]
 fn wrappers_and_meters_leave_error_messages_unchanged() {
     for (text, message, line) in [

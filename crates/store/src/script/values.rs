@@ -17,7 +17,8 @@ const HAS_BIG_NUMBERS_AND_VERBATIM: Since = Since::redis(7, 0);
 /// The nesting limit for replies, needed because tables can be cyclic.
 const DEPTH_MAX: usize = 500;
 
-/// Converts a command's reply for a script. `null` is `nil` in RESP3 and `false` in RESP2.
+/// Converts a command's reply to a Lua value. `null` is the value to use for null replies, which is
+/// `nil` in RESP3 and `false` in RESP2.
 pub(super) fn to_lua(lua: &Lua, reply: Reply, null: &Value) -> Result<Value> {
     let convert = |reply| to_lua(lua, reply, null);
     match reply {
@@ -65,10 +66,12 @@ pub(super) fn field(lua: &Lua, name: &str, value: impl mlua::IntoLua) -> Result<
     Ok(Value::Table(table))
 }
 
-/// Converts the value that a script returns to its reply. `is_resp3` is set by `redis.setresp(3)`.
+/// Converts a script's return value to a reply. `is_resp3` is true if the script has called
+/// `redis.setresp(3)`.
 pub(super) fn reply(lua: &Lua, value: &Value, release: Release, is_resp3: bool) -> Result<Reply> {
     let budget = ScriptBudget::of(lua);
-    // Shared and cyclic tables expand exponentially, so the size is computed before anything is built.
+    // Shared or cyclic tables can make the reply exponentially large, so compute its size before
+    // building it.
     let size = ReplySizer { budget: &budget, release, known: BTreeMap::new() }.size(value, 0)?;
     budget
         .spend(size.values.saturating_mul(VALUE_COST).saturating_add(size.bytes / COPIED_BYTES))?;
@@ -86,7 +89,7 @@ struct ReplySize {
 struct ReplySizer<'a> {
     budget: &'a ScriptBudget,
     release: Release,
-    /// The sizes of tables, by identity and depth.
+    /// The sizes computed so far, keyed by table address and nesting depth.
     known: BTreeMap<(usize, usize), ReplySize>,
 }
 
@@ -148,8 +151,8 @@ fn convert(value: &Value, release: Release, is_resp3: bool, depth: usize) -> Res
     })
 }
 
-/// Returns the reply that a table stands for. An array, map or set is returned empty, and `each` is called with its
-/// elements.
+/// Converts a table to a reply. For an array, map or set, the returned reply is empty and `each` is
+/// called with every element instead.
 fn visit(
     table: &Table,
     release: Release,

@@ -99,8 +99,8 @@ fn follows<T>(before: &OwnedRun<T>, run: &OwnedRun<T>) -> bool {
     before.last.index() + 1 == run.first.index()
 }
 
-/// Returns the owner of slot `at` and the slot where that ownership ends. Advances `runs` past
-/// earlier ranges.
+/// Returns the owner of slot `at` and the slot at which that owner's range ends. Also advances
+/// `runs` past any earlier ranges.
 fn first_run<T: Copy>(runs: &mut &[OwnedRun<T>], at: usize) -> (Option<T>, usize) {
     while let [run, rest @ ..] = *runs
         && run.last.index() < at

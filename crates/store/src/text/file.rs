@@ -6,8 +6,8 @@ use std::sync::{Arc, LazyLock};
 
 type Maker = Box<dyn FnOnce() -> Arc<str> + Send>;
 
-/// The contents of a nodes.conf file, shared between clones. Most versions are overwritten before
-/// anyone reads them, so the text is only generated on first access.
+/// The contents of a nodes.conf file, shared between clones. The file is usually overwritten before
+/// it is read, so the text is only generated on first access.
 #[derive(Clone)]
 pub struct FileText(Arc<LazyLock<Arc<str>, Maker>>);
 

@@ -3,11 +3,12 @@
 /// Returns true if `text` matches `pattern`, which supports `*`, `?`, `[a-z]`, `[^a]` and `\`
 /// escapes.
 ///
-/// On a mismatch, only the most recent `*` is extended. Extending an earlier one could not produce
-/// a new match, so there is no exponential backtracking.
+/// On a mismatch, the matcher only backtracks to the most recent `*`. Backtracking to an earlier
+/// `*` could not produce a new match, so matching never takes exponential time.
 #[must_use]
 pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
-    // The pattern after the last `*`, and the text position it is being tried at.
+    // The part of the pattern after the last `*`, and the remaining text that it is currently being
+    // matched against.
     let mut last_star: Option<(&[u8], &[u8])> = None;
     loop {
         if let Some(rest) = pattern.strip_prefix(b"*") {
@@ -38,8 +39,9 @@ fn match_one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     hit.then_some(rest)
 }
 
-/// Matches `byte` against a character class whose `[` has been consumed, and also returns the rest
-/// of the pattern. An unclosed class extends to the end of the pattern.
+/// Matches `byte` against a character class whose opening `[` has already been consumed. Returns
+/// whether the byte matches, along with the rest of the pattern. An unclosed class extends to the
+/// end of the pattern.
 fn class(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
     let (negated, mut rest) = match pattern.strip_prefix(b"^") {
         Some(rest) => (true, rest),

@@ -52,7 +52,7 @@ impl LongDouble {
             return Some(LongDoubleText::Finite(LongDouble { is_negative, ..LongDouble::ZERO }));
         }
         let power = exponent.parse::<i64>().ok()?.checked_sub(fraction.len() as i64)?;
-        // With the input length limited, a larger exponent is always out of range.
+        // The input length is limited, so any larger exponent is always out of range.
         let scale = BigUint::from(10_u8)
             .pow(u32::try_from(power.unsigned_abs()).ok().filter(|it| *it < 20_000)?);
         let number = match power {

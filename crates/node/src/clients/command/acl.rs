@@ -19,13 +19,13 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
-/// Since Redis 7.2, NOPERM errors name the user, and scripts report the same text.
+/// Since Redis 7.2, NOPERM errors include the user name, and scripts report the same error message.
 const DETAILED_DENIALS: Since = Since::redis(7, 2);
 const JOINS_PATTERNS: Since = Since::redis(7, 0);
 const HAS_SELECTORS: Since = Since::redis(7, 0);
 const HAS_DATABASE_RULES: Since = Since::valkey(9, 1);
 
-/// The name of the user that new connections start as.
+/// The user that new connections are initially authenticated as.
 pub(crate) const DEFAULT: &[u8] = b"default";
 
 #[derive(Debug, Clone)]
@@ -182,7 +182,8 @@ fn describe(
     }
 }
 
-/// Returns the command name for ACL errors, including the subcommand in releases that report it.
+/// Returns the command name to show in ACL errors. Depending on the release, the name includes the
+/// subcommand.
 fn full_command_name(spec: &Spec, args: &[Vec<u8>], release: Release) -> &'static str {
     match SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
         true => spec.subcommand(args, release).unwrap_or(spec.name),
@@ -243,7 +244,8 @@ pub(super) fn auth(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// The error for ACL SAVE and ACL LOAD. Valkey 9 no longer mentions Redis in it.
+/// The error that ACL SAVE and ACL LOAD return. Since Valkey 9, the message no longer mentions
+/// Redis.
 const NO_FILE: ByRelease<&str> = ByRelease(
     "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER \
      command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store \
@@ -366,7 +368,8 @@ fn categories(call: &CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(specs.map(|spec| Reply::bulk(spec.name)).collect()))
 }
 
-/// Implements `ACL GENPASS [bits]`. Passwords are unique but deterministic.
+/// Implements `ACL GENPASS [bits]`. Each call returns a different password, but the sequence is
+/// deterministic.
 fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let bits = call.args.get(2).map_or(Ok(256), |bits| integer(bits))?;
     if !(1..=4096).contains(&bits) {

@@ -67,8 +67,8 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
     }
 }
 
-/// Redirects blocked clients whose key is no longer served by this node. Like `clientsCron`, it
-/// checks only some of the clients on each tick (§11.13).
+/// Redirects blocked clients whose key is no longer served by this node. Like `clientsCron`, this
+/// function checks only some of the clients on each tick (§11.13).
 pub(super) fn redirect(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.any_blocked_on_keys() {
         return;
@@ -85,7 +85,8 @@ pub(super) fn redirect(node: &mut Node, ctx: &mut Ctx<'_>) {
     }
 }
 
-/// Returns the clients to check on this tick, newest first. Each is visited about once per second.
+/// Returns the clients to check on this tick, newest first. Each client is checked about once per
+/// second.
 fn next_cron_batch(node: &mut Node) -> Vec<LinkId> {
     let number = |(link, client): (LinkId, &Client)| (client.registration.id, link);
     let mut clients: Vec<(u64, LinkId)> = node.clients.iter().map(number).collect();
@@ -110,8 +111,8 @@ mod tests {
     const FIRST: LinkId = LinkId(2_000_001);
     const SECOND: LinkId = LinkId(2_000_003);
 
-    /// Returns a cluster of three masters and one replica. Node 0 owns `{b}` (slot 3300) and has
-    /// the replica.
+    /// Returns a cluster with three masters and one replica. Node 0 owns `{b}` (slot 3300) and is
+    /// the master of the replica.
     fn formed() -> Lab {
         let mut lab = Lab::formed(3, 1, 5_000);
         lab.run(3_000);

@@ -1,4 +1,5 @@
-//! The execution context for commands that need node state, and lazy key expiry.
+//! The execution context for commands that need node state. This module also implements lazy key
+//! expiry.
 
 use crate::Node;
 use crate::clients::command::error::{self, CommandError};
@@ -33,12 +34,12 @@ impl<'a> CommandCall<'a, '_> {
         self.ctx.now.millis()
     }
 
-    /// Returns an argument, which must exist.
+    /// Returns the argument at index `at`. Panics if the index is out of bounds.
     pub(crate) fn arg(&self, at: usize) -> &'a [u8] {
         &self.args[at]
     }
 
-    /// Returns true if an argument is this keyword, ignoring case.
+    /// Returns true if the argument at index `at` equals `keyword`, ignoring case.
     pub(crate) fn is(&self, at: usize, keyword: &str) -> bool {
         self.args[at].eq_ignore_ascii_case(keyword.as_bytes())
     }
@@ -58,7 +59,7 @@ impl<'a> CommandCall<'a, '_> {
         self.node.config.version.release()
     }
 
-    /// Returns true if the subcommand was added after this release.
+    /// Returns true if the subcommand is newer than the release that this node runs.
     pub(crate) fn is_from_later_release(&self) -> bool {
         lookup::later(self.args).is_some_and(|(since, _)| !since.is_in(self.release()))
     }
@@ -78,7 +79,7 @@ impl<'a> CommandCall<'a, '_> {
         help::reply(self.spec.name, self.release())
     }
 
-    /// Increments the dirty counter. A command that leaves it unchanged is not propagated.
+    /// Increments the dirty counter. A command is only propagated if it increments this counter.
     pub(crate) fn add_dirty(&mut self, times: usize) {
         self.node.server.storage.dirty += times as u64;
     }
@@ -102,8 +103,8 @@ impl Node {
         found
     }
 
-    /// Returns true if a key has expired. A master deletes it unless writes are paused; a replica waits for the DEL
-    /// of its master.
+    /// Returns true if a key has expired. A master also deletes the key, unless writes are paused.
+    /// A replica keeps the key until its master sends a DEL.
     pub(crate) fn expire_if_needed<'k>(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -127,7 +128,7 @@ impl Node {
         true
     }
 
-    /// Deletes expired hash fields on a master, and the hashes that become empty.
+    /// On a master, deletes expired hash fields, along with any hashes that become empty.
     pub(crate) fn expire_fields(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now.millis();
         if self.replication.master.is_some() || self.clients.is_paused(now) {

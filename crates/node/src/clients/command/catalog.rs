@@ -28,7 +28,8 @@ pub(super) fn count(release: Release) -> Reply {
 
 /// Describes every command, for COMMAND and for COMMAND INFO without arguments.
 pub(super) fn all(release: Release) -> Reply {
-    /// Cached because every interactive redis-cli session requests it, in every run of a sweep.
+    /// This reply is cached because every interactive redis-cli session requests it, and a sweep
+    /// repeats those sessions in every run.
     static BEFORE_7: LazyLock<Vec<Reply>> =
         LazyLock::new(|| lookup::baseline().map(describe).collect());
     Reply::Array(match IS_RECORDED.is_in(release) {

@@ -97,7 +97,8 @@ impl ClientLine<'_> {
         if flags.is_empty() { "N".to_owned() } else { flags }
     }
 
-    /// Formats the line with the fields that `release` shows. Byte counts are always zero.
+    /// Formats the line, including only the fields that exist in `release`. Byte counts are always
+    /// zero.
     pub(super) fn describe(&self, now: i64, release: Release) -> String {
         let has = |since: Since| since.is_in(release);
         let Registration { id, since, last_command } = self.registration;

@@ -192,7 +192,7 @@ fn object(call: &mut CommandCall<'_, '_>) -> CommandResult {
     )))
 }
 
-/// The logical size of a generated key and its value, apart from the prefix and the padding.
+/// The logical size of a generated key and its value, excluding the prefix and the padding.
 const BYTES_OF_KEY: u64 = 3 * ELEMENT_BYTES + 32;
 
 /// Implements `DEBUG POPULATE count [prefix] [size]`.

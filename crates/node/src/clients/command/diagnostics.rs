@@ -10,7 +10,7 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
-/// The product name and the closing advice of LATENCY DOCTOR.
+/// The product name and the final sentence of the LATENCY DOCTOR report.
 const DOCTOR_TEXT: ByRelease<(&str, &str)> = ByRelease(
     (
         "Redis",

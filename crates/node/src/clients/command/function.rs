@@ -45,7 +45,7 @@ pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// Rejects changes to libraries on a read-only replica, unless they come from the master.
+/// Rejects changes to libraries on a read-only replica, unless the command comes from the master.
 fn check_writable(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     let is_replica = call.node.replication.master.is_some() && call.node.config.replica_read_only;
     match is_replica && !call.is_from_master() {

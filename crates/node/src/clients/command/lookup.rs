@@ -10,8 +10,8 @@ use sim_store::rules::version::Release;
 
 const LONGEST_NAME: usize = 24;
 
-/// An index of commands by first letter and name length. Each bucket is a linked list that ends
-/// with an out-of-range index.
+/// An index of commands by first letter and name length. Each bucket is a linked list, terminated
+/// by an out-of-range index.
 struct NameIndex {
     first: [[u16; LONGEST_NAME + 1]; 26],
     next: [u16; COMMANDS.len()],
@@ -31,7 +31,7 @@ static INDEX: NameIndex = {
     index
 };
 
-/// Finds any row of the table, ignoring case.
+/// Looks up a name in the command table, ignoring case. Also finds `NameOnly` entries.
 #[inline]
 fn row(name: &[u8]) -> Option<&'static Spec> {
     let letter = name.first()?.to_ascii_lowercase().checked_sub(b'a')?;
@@ -45,13 +45,13 @@ fn row(name: &[u8]) -> Option<&'static Spec> {
     }
 }
 
-/// Finds a command of any release, ignoring case. Skips unimplemented entries that only have a
-/// name.
+/// Looks up a command by name, ignoring case and regardless of release. `NameOnly` entries are
+/// skipped.
 pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
     row(name).filter(|spec| !matches!(spec.action, Action::NameOnly))
 }
 
-/// Finds a command that `release` has.
+/// Looks up a command by name. Returns `None` if the command does not exist in `release`.
 pub(super) fn find_in(name: &[u8], release: Release) -> Option<&'static Spec> {
     find(name).filter(|spec| spec.since.is_in(release))
 }
@@ -66,8 +66,8 @@ pub(crate) fn known(name: &str) -> &'static Spec {
     find(name.as_bytes()).expect("the name is in the command table")
 }
 
-/// Returns the commands in listing order: Redis 6.2 commands first, then later ones, each sorted by
-/// name.
+/// Returns the commands in the order in which they are listed. Redis 6.2 commands come before newer
+/// commands, and both groups are sorted by name.
 pub(super) fn sorted() -> impl Iterator<Item = &'static Spec> {
     static SORTED: LazyLock<Vec<&Spec>> = LazyLock::new(|| {
         let specs = COMMANDS.iter().filter(|spec| !matches!(spec.action, Action::NameOnly));
@@ -78,17 +78,17 @@ pub(super) fn sorted() -> impl Iterator<Item = &'static Spec> {
     SORTED.iter().copied()
 }
 
-/// Returns the commands of Redis 6.2, sorted by name.
+/// Returns the Redis 6.2 commands, sorted by name.
 pub(crate) fn baseline() -> impl Iterator<Item = &'static Spec> {
     sorted().take_while(|spec| spec.since == V6_2)
 }
 
-/// Returns the names of the commands of Redis 6.2, sorted.
+/// Returns the names of the Redis 6.2 commands in alphabetical order.
 pub fn names() -> impl Iterator<Item = &'static str> {
     baseline().map(|spec| spec.name)
 }
 
-/// Returns true if `name` is a command of Redis 6.2 that a virtual node executes for clients.
+/// Returns true if `name` is a Redis 6.2 command that clients can run on a virtual node.
 #[must_use]
 pub fn is_modelled(name: &str) -> bool {
     // Simulated replicas use dedicated links, so these commands are not fully available.
@@ -100,8 +100,8 @@ pub fn is_modelled(name: &str) -> bool {
     })
 }
 
-/// If the command or subcommand in `words` was added after Redis 6.2, returns its first releases
-/// and its name.
+/// If the command or subcommand in `words` was added after Redis 6.2, returns the releases that
+/// introduced it, along with its name.
 #[must_use]
 pub fn later<W: AsRef<[u8]>>(words: &[W]) -> Option<(Since, &'static str)> {
     let spec = row(words.first()?.as_ref())?;

@@ -1,7 +1,8 @@
 //! Estimates the memory and the work that a command needs, before it runs.
 //!
-//! Most commands allocate about as much as their arguments. Commands that copy whole values are listed here. Commands
-//! that expand a number into data, such as SETBIT, reserve their memory themselves.
+//! Most commands allocate roughly as much memory as their arguments take up. The commands that copy
+//! whole values are listed in this module. Commands such as SETBIT, whose memory use depends on a
+//! numeric argument, reserve their own memory.
 
 use crate::Node;
 use crate::clients::command::{CommandCall, CommandError, CommandFlags, CommandOutcome, Spec};
@@ -15,7 +16,7 @@ impl From<MemoryExceeded> for CommandError {
     }
 }
 
-/// Returns how many temporary copies a command makes of the values of its keys.
+/// Returns the number of times a command temporarily copies the values that it accesses.
 #[inline]
 fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
     match spec.name {
@@ -32,8 +33,8 @@ fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
     }
 }
 
-/// Returns the total size of the values of a command's keys. Stops counting once the total exceeds
-/// `enough`.
+/// Returns the total size of the values stored at a command's keys. Stops counting once the total
+/// exceeds `enough`.
 fn values_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>], enough: u64) -> u64 {
     let mut bytes = 0;
     for at in spec.key_positions(args) {
@@ -45,13 +46,13 @@ fn values_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>], enough: u64) -> u64 
     bytes
 }
 
-/// Estimates the work of a command that scans data, expressed as bytes copied. This is charged to
-/// the calling script's budget.
+/// Estimates the cost of a command that scans data, as an equivalent number of bytes copied. The
+/// cost is charged to the calling script's budget.
 #[cfg(feature = "scripts")]
 pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
-    /// Sorting or merging an element costs this many times more than copying it.
+    /// The cost of sorting or merging an element, relative to the cost of copying it.
     const MERGE_FACTOR: u64 = 8;
-    /// The work of decoding the 16,384 registers of a HyperLogLog.
+    /// The cost of decoding the 16,384 registers of a HyperLogLog.
     const REGISTERS: u64 = 16_384 * 32;
     use sim_store::keys::footprint::ELEMENT_BYTES;
     let values = || values_bytes(node, spec, args, u64::from(u32::MAX));
@@ -84,14 +85,14 @@ pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
 }
 
 impl CommandCall<'_, '_> {
-    /// Reserves the memory that the command needs according to its arguments and keys.
+    /// Estimates the command's memory use from its arguments and keys, and reserves that amount.
     #[inline]
     pub(super) fn admit(&mut self) -> Result<(), CommandError> {
         let (spec, args) = (self.spec, self.args);
         let mut bytes: u64 = args.iter().map(Footprint::footprint).sum();
         let monitors = self.node.clients.monitors.len() as u64;
         if monitors > 0 {
-            // A byte can take four characters in the output of MONITOR.
+            // MONITOR may escape a single byte as four characters.
             self.check_buffer(4 * bytes * monitors)?;
         }
         // No value can be larger than the whole dataset, so the key lookups can usually be skipped.
@@ -127,7 +128,8 @@ impl CommandCall<'_, '_> {
         Ok(())
     }
 
-    /// Returns the size of the strings that the append-only file's journal copies before the command changes them.
+    /// Returns the total size of the strings that are copied to the AOF journal before the command
+    /// modifies them.
     #[inline]
     fn journaled_bytes(&self) -> u64 {
         let keys = &self.node.keys;
@@ -141,14 +143,14 @@ impl CommandCall<'_, '_> {
         self.spec.key_positions(self.args).map(string).sum()
     }
 
-    /// Reserves memory for data that this node and its replicas store.
+    /// Reserves memory for data that will be stored on this node and on its replicas.
     #[inline]
     pub(super) fn reserve(&mut self, bytes: u64) -> Result<(), CommandError> {
         if self.is_from_master_link() && bytes <= self.ctx.out.memory.slack() {
             self.node.charge_memory(self.ctx, bytes);
             return Ok(());
         }
-        // Replicas cannot refuse a write, so their copies are reserved here.
+        // Replicas cannot reject a write, so the master also reserves the memory for their copies.
         let copies = 1 + self.node.replication.replicas.len() as u64;
         Ok(self.node.reserve_memory(self.ctx, bytes.saturating_mul(copies))?)
     }
@@ -158,18 +160,19 @@ impl CommandCall<'_, '_> {
         self.node.replication.master.is_some() && self.is_from_master()
     }
 
-    /// Checks that a temporary buffer or a reply fits.
+    /// Checks that a temporary buffer or a reply fits in the memory budget.
     #[inline]
     pub(super) fn check_buffer(&mut self, bytes: u64) -> Result<(), CommandError> {
         Ok(self.node.check_buffer(self.ctx, bytes)?)
     }
 
-    /// Runs a decoder of compressed data, which takes a size limit and returns `None` if the result exceeds it.
+    /// Decodes compressed data within the memory budget. `decoder` takes a size limit and must
+    /// return `None` if its output would exceed that limit.
     pub(super) fn decode<T>(
         &mut self,
         decoder: impl Fn(u64) -> Option<T>,
     ) -> Result<T, CommandError> {
-        // Decoding may need twice the size of its output.
+        // The decoder may temporarily need twice as much memory as its output.
         let limit = |memory: &MemoryLedger| (memory.available() / 2).max(memory.slack());
         let decoded = decoder(limit(&self.ctx.out.memory)).or_else(|| {
             self.node.recount_memory(self.ctx);
@@ -178,7 +181,8 @@ impl CommandCall<'_, '_> {
         decoded.ok_or_else(|| self.ctx.out.memory.refuse().into())
     }
 
-    /// Replaces the reply of a read-only command with an error if it does not fit.
+    /// Replaces the reply to a read-only command with an error if the reply exceeds the memory
+    /// budget.
     #[inline]
     pub(super) fn check_reply(&mut self, outcome: &mut CommandOutcome) {
         if let CommandOutcome::Reply(reply) = outcome

@@ -122,7 +122,7 @@ struct MigrateArgs<'a> {
 }
 
 fn parse_migrate_args<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>, CommandError> {
-    /// The timeout in milliseconds used when the argument is zero or negative.
+    /// The timeout, in milliseconds, to use if the timeout argument is zero or negative.
     const DEFAULT_TIMEOUT: i64 = 1_000;
     let words = call.args;
     let (mut copy, mut replace, mut auth, mut keys) = (false, false, None, &words[3..4]);
@@ -168,8 +168,8 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
         return Ok(CommandOutcome::Reply(Reply::Status("NOKEY".to_owned())));
     }
     let (Ok(ip), Ok(port)) = (text(call.arg(1)).parse(), text(call.arg(2)).parse()) else {
-        // Hostnames are not resolved, so anything but an IP address and a valid port is
-        // unreachable.
+        // Hostnames are not resolved, so the target is unreachable unless it is given as an IP
+        // address and a valid port.
         return Err(unreachable());
     };
     let mut requests: Vec<Args> = options.auth.into_iter().collect();
@@ -238,8 +238,8 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
     wait::process_pending(node, client, ctx);
 }
 
-/// Maps a failed call to MIGRATE's error. Redis connects without blocking, so it reports connection
-/// failures as write errors.
+/// Converts a `CallError` to the error that MIGRATE returns. Redis uses a non-blocking connect, so
+/// it reports connection failures as write errors.
 fn failure(error: CallError) -> CommandError {
     CommandError::fixed(match error {
         CallError::Refused | CallError::Connect => {
@@ -249,7 +249,7 @@ fn failure(error: CallError) -> CommandError {
     })
 }
 
-/// Deletes the keys that the target accepted, and returns the first error it reported.
+/// Deletes the keys that the target accepted. Returns the first error that the target reported.
 fn apply_restore_replies(
     node: &mut Node,
     ctx: &mut Ctx<'_>,

@@ -106,8 +106,8 @@ pub fn client_disconnected(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
     node.replica_gone(ctx, client);
 }
 
-/// Executes a command for an unblocked client, sends the reply, and serves any clients it
-/// unblocked.
+/// Executes a command for a client that is not blocked and sends the reply. Then serves any clients
+/// that the command unblocked.
 fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
     let outcome = dispatch(node, client, args, ctx);
     let asking = args[0].eq_ignore_ascii_case(b"asking");
@@ -171,8 +171,8 @@ fn dispatch(
     outcome
 }
 
-/// Runs the pre-execution checks in the same order as Redis. Returns the slot of the command's
-/// keys, or the outcome to use if the command is rejected or postponed.
+/// Runs the pre-execution checks in the same order as Redis. On success, returns the slot of the
+/// command's keys. If the command is rejected or postponed, returns its outcome instead.
 fn check(
     node: &mut Node,
     client: LinkId,
@@ -293,7 +293,7 @@ fn call(
         }
         Action::InCluster(_) => Err(CommandError::NO_CLUSTER),
         Action::Control(command) => command(&mut call),
-        // Already rejected by `check`.
+        // `check` has already rejected these commands.
         Action::NotModelled | Action::NameOnly => Ok(CommandOutcome::Replies(Vec::new())),
     });
     let mut outcome = result.unwrap_or_else(CommandOutcome::from);
@@ -368,8 +368,8 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
 pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.waiting.is_empty() {
         wait::unblock_ready(node, ctx);
-        // Every real release saves nodes.conf before this point, so changes made by these commands
-        // are not saved until the next event loop iteration.
+        // Every real release saves nodes.conf before this point, so it does not save the changes
+        // made by these commands until the next event loop iteration.
         if node.config.version.has(Rule::MovedSlotsAreSynced) {
             node.before_sleep(ctx);
         }

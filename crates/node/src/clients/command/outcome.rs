@@ -39,8 +39,8 @@ impl From<CommandError> for CommandOutcome {
     }
 }
 
-/// Applies a command's outcome by replying to the client or blocking it. A blocked command keeps
-/// its per-command flags, such as ASKING.
+/// Replies to the client or blocks it, depending on the command's outcome. Per-command flags such
+/// as ASKING stay set while the client is blocked.
 pub(super) fn conclude(
     node: &mut Node,
     client: LinkId,
@@ -55,7 +55,8 @@ pub(super) fn conclude(
         }
         CommandOutcome::Replies(replies) => {
             let wanted = finish(node, client, asking);
-            // Pushes may accompany a reply. If there are only pushes, the last one completes the command.
+            // A reply may be accompanied by push messages. If there is no regular reply, the last
+            // push message completes the command.
             let reply = replies.iter().position(|reply| !matches!(reply, Reply::Push(_)));
             let last = reply.or(replies.len().checked_sub(1));
             for (at, reply) in replies.into_iter().enumerate() {

@@ -44,7 +44,7 @@ pub(super) fn changed(
     }
 }
 
-/// Propagates commands, as a transaction if there are several.
+/// Propagates a list of commands. Two or more commands are wrapped in a transaction.
 pub(super) fn atomically(
     node: &mut Node,
     ctx: &mut Ctx<'_>,

@@ -10,7 +10,8 @@ use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 use sim_store::text::glob;
 
-/// Since Redis 7.2, a publisher that is also a subscriber gets the reply before the message.
+/// Since Redis 7.2, a client that publishes to a channel it subscribes to receives the PUBLISH
+/// reply before the message.
 const REPLY_PRECEDES_OWN_MESSAGE: Since = Since::redis(7, 2);
 
 /// Returns true if a RESP2 client may run this command in subscriber mode.
@@ -102,8 +103,8 @@ pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// Implements PUBLISH. The message is broadcast on the cluster bus, or replicated in standalone
-/// mode, but the reply only counts local subscribers (§4.7).
+/// Implements PUBLISH. The message is broadcast on the cluster bus or, in standalone mode, sent to
+/// the replicas. The reply only counts local subscribers (§4.7).
 pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let (channel, message) = (call.arg(1), call.arg(2));
     let before = call.ctx.out.effects.len();

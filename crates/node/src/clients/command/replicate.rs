@@ -38,8 +38,8 @@ pub(super) fn replconf(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Reply(Reply::ok()))
 }
 
-/// Implements SYNC. The client receives the snapshot but, unlike with real Redis, not the
-/// replication stream that follows.
+/// Implements SYNC. The client only receives the snapshot. A real Redis server would also send the
+/// replication stream afterwards.
 pub(super) fn sync(call: &mut CommandCall<'_, '_>) -> ControlResult {
     call.node.handle_client_sync(call.ctx, call.client).map_err(CommandError::fixed)?;
     Ok(CommandOutcome::Replies(Vec::new()))

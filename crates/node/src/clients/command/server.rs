@@ -68,8 +68,8 @@ fn config_get(call: &CommandCall<'_, '_>, pattern: &[u8]) -> Reply {
     let both = pairs.iter().any(|(name, _)| *name == "slaveof");
     let pairs = pairs.into_iter().filter(|(name, _)| !(both && *name == "replicaof"));
     let pairs = pairs.flat_map(|(name, value)| {
-        // Cluster mode does not use this setting, but CONFIG GET still reports the current master
-        // (A.5).
+        // Cluster mode does not use the `replicaof` setting, but CONFIG GET still reports the
+        // current master (A.5).
         let master =
             call.node.replication.master.filter(|_| matches!(name, "slaveof" | "replicaof"));
         let value = master.map_or(value, |to| format!("{} {}", to.ip_text(), to.port));

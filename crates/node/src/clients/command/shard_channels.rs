@@ -51,8 +51,8 @@ pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// Implements SPUBLISH. The message goes to the other nodes in the shard, or to replicas in
-/// standalone mode, but the reply only counts local subscribers.
+/// Implements SPUBLISH. The message is sent to the other nodes in the shard or, in standalone mode,
+/// to the replicas. The reply only counts local subscribers.
 pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let (channel, message) = (call.arg(1), call.arg(2));
     let before = call.ctx.out.effects.len();
@@ -76,7 +76,8 @@ impl Node {
         confirmed("sunsubscribe", Some(channel), left)
     }
 
-    /// Unsubscribes and notifies the clients of channels whose slot has left this shard.
+    /// Unsubscribes clients from shard channels whose slot has moved to another shard, and notifies
+    /// those clients.
     pub(super) fn close_lost_channels(&mut self, ctx: &mut Ctx<'_>) {
         let channels = &self.clients.subscriptions.shard_channels;
         if !self.in_cluster_mode() {

@@ -47,7 +47,7 @@ pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(Vec::new()))
 }
 
-/// Parses the options. Returns `None` if one is unknown or they conflict.
+/// Parses the options. Returns `None` if there are unknown or conflicting options.
 fn read(call: &CommandCall<'_, '_>) -> Option<ShutdownOptions> {
     let has = |since: Since| since.is_in(call.release());
     let mut options = ShutdownOptions::default();

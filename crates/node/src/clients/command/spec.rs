@@ -18,7 +18,8 @@ pub(super) const V6_2: Since = Since::redis(6, 2);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct CommandFlags(pub(crate) u32);
 
-/// Defines each flag as a [`CommandFlags`] constant and as a bit, which the table can combine in a constant expression.
+/// Defines each flag twice: as a [`CommandFlags`] constant, and as a plain integer that the command
+/// table can combine with `|` in constant expressions.
 macro_rules! flags {
     ($($(#[$doc:meta])* $flag:ident = $bit:literal $(as $name:literal)?,)+) => {
         pub(super) mod bits {
@@ -58,7 +59,7 @@ flags! {
 }
 
 impl CommandFlags {
-    /// Returns true if any of `traits` is set.
+    /// Returns true if any of the flags in `traits` is set.
     pub(crate) const fn any(self, traits: CommandFlags) -> bool {
         self.0 & traits.0 != 0
     }
@@ -71,8 +72,8 @@ impl std::ops::BitOr for CommandFlags {
     }
 }
 
-/// The first key index, last key index and step, as reported by COMMAND. A negative `last` counts
-/// from the end. All three are zero if no key has a fixed position.
+/// The first key index, the last key index and the step, as reported by COMMAND. A negative `last`
+/// counts from the end. All three fields are zero if the command has no keys at fixed positions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyPositions {
     pub first: u8,
@@ -88,7 +89,8 @@ pub(super) enum KeySearch {
     Counted(usize),
     /// Keys are laid out as `destination numkeys key [key …]`.
     DestinationAndCounted,
-    /// An optional destination key follows one of these keywords, at or after this index.
+    /// The command has an optional destination key, which follows one of the given keywords. The
+    /// search for the keyword starts at the given index.
     Destination(usize, &'static [&'static str]),
     MemoryUsage,
     Migrate,
@@ -109,13 +111,16 @@ pub(crate) enum Action {
     Control(fn(&mut CommandCall<'_, '_>) -> ControlResult),
     /// Like `Answer`, but only available in cluster mode.
     InCluster(fn(&mut CommandCall<'_, '_>) -> CommandResult),
-    /// Not modelled. Arity and ACL are still checked as in Redis.
+    /// The command is not modelled, but its arity and ACL permissions are still checked as in
+    /// Redis.
     NotModelled,
-    /// Not modelled. Only the name and the first release are recorded.
+    /// The command is not modelled. The table only records its name and the release that introduced
+    /// it.
     NameOnly,
 }
 
-/// The subcommands that one release added to a command. Redis 7 treats each as a command, named like `client|id`.
+/// A group of subcommands that were added in the same release. Redis 7 treats each subcommand as a
+/// separate command with a name like `client|id`.
 #[derive(Debug)]
 pub(super) struct Subcommands {
     pub(super) since: Since,
@@ -138,7 +143,8 @@ pub struct Spec {
     pub(crate) number: usize,
     pub name: &'static str,
     pub(crate) since: Since,
-    /// The number of arguments, including the name. A negative arity is a minimum.
+    /// The number of arguments, including the command name. A negative value `-n` means at least
+    /// `n` arguments.
     pub(crate) arity: i8,
     /// The releases that accept optional arguments beyond the fixed arity.
     options: Option<Since>,
@@ -235,19 +241,20 @@ impl Spec {
         if self.arity < 0 { argc >= arity } else { argc == arity }
     }
 
-    /// Returns true if `release` accepts the arguments beyond the arity as options.
+    /// Returns true if there are more arguments than the arity specifies and `release` accepts the
+    /// extra arguments as options.
     pub(crate) fn takes_options(&self, release: Release, argc: usize) -> bool {
         self.options.is_some_and(|since| since.is_in(release))
             && argc > usize::from(self.arity.unsigned_abs())
     }
 
-    /// Returns the full name of the subcommand in `args`, if `release` has it.
+    /// Returns the full name of the subcommand in `args`, if the subcommand exists in `release`.
     pub(super) fn subcommand(&self, args: &[Vec<u8>], release: Release) -> Option<&'static str> {
         let (group, name) = self.find_subcommand(args.get(1)?)?;
         group.since.is_in(release).then_some(name)
     }
 
-    /// Finds a subcommand of any release, ignoring case.
+    /// Looks up a subcommand by name, ignoring case and regardless of release.
     pub(super) fn find_subcommand(
         &self,
         word: &[u8],
@@ -287,7 +294,7 @@ impl Spec {
         }
     }
 
-    /// Finds the keys of a command that has none at a fixed position.
+    /// Finds the keys of a command whose keys are not at fixed positions.
     fn movable_keys(&self, args: &[Vec<u8>]) -> Range<usize> {
         match self.key_search {
             KeySearch::Counted(at) => counted_keys(args, at),
@@ -311,7 +318,7 @@ fn counted_keys(args: &[Vec<u8>], at: usize) -> Range<usize> {
     end.filter(|&end| end <= args.len()).map_or(NONE, |end| at + 1..end)
 }
 
-/// Returns the index of the argument after the last of these keywords.
+/// Returns the index of the argument that follows the last occurrence of any of the `keywords`.
 fn after_keyword(args: &[Vec<u8>], first: usize, keywords: &[&str]) -> Option<usize> {
     let is_keyword =
         |at: &usize| keywords.iter().any(|word| args[*at].eq_ignore_ascii_case(word.as_bytes()));

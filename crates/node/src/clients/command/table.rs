@@ -1,8 +1,8 @@
 //! The command table, which lists every command and subcommand of every release, grouped by topic.
 //!
 //! The columns are name, first release, arity, flags, key positions, ACL categories and handler.
-//! Redis 6.2 entries match that release's COMMAND reply. For later releases, `catalog` replies from
-//! recordings.
+//! The entries for Redis 6.2 commands match the COMMAND reply of that release. For later releases,
+//! the `catalog` module answers COMMAND from recordings of real servers.
 
 use crate::clients::command::spec::Action::{
     Answer, Blocking, Control, Data, InCluster, NotModelled,

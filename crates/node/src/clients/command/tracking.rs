@@ -101,7 +101,8 @@ fn check_prefixes(prefixes: &[Vec<u8>]) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Checks new tracking options against the client's current ones, and merges their prefixes.
+/// Checks that the new tracking options are compatible with the client's current options, and
+/// merges the two sets of prefixes.
 fn check(
     options: &mut ClientTracking,
     before: Option<&ClientTracking>,

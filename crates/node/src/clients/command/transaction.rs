@@ -57,8 +57,8 @@ pub(crate) fn queue(node: &Node, client: LinkId) -> Vec<(&'static Spec, Arc<Args
     queued(node, client).map(|(spec, args)| (spec, Arc::clone(args))).collect()
 }
 
-/// Flags the open transaction as aborted after a command is rejected. A rejected EXEC discards the
-/// transaction and returns EXECABORT.
+/// Marks the open transaction as aborted after a command is rejected. If the rejected command is
+/// EXEC, discards the transaction and returns EXECABORT.
 pub(crate) fn rejected(
     node: &mut Node,
     client: LinkId,
@@ -204,7 +204,8 @@ fn run(
     CommandOutcome::Reply(Reply::Array(execution.replies))
 }
 
-/// Resumes a transaction with the reply of the MIGRATE that suspended it.
+/// Resumes a transaction that was suspended by MIGRATE. `reply` is the reply to the MIGRATE
+/// command.
 pub(crate) fn resume(
     node: &mut Node,
     client: LinkId,

@@ -1,4 +1,4 @@
-//! The errors for commands and subcommands that a release lacks, or that are not modelled.
+//! Errors for commands and subcommands that do not exist in a release or are not modelled.
 
 use crate::clients::command::error::{CommandError, text};
 use crate::clients::command::lookup::{is_later_and_not_modelled, later, spec_of};
@@ -71,7 +71,7 @@ pub(super) fn syntax_error(args: &[Vec<u8>], release: Release) -> CommandError {
     ))
 }
 
-/// Returns the error for a command that `release` has but that is not modelled.
+/// Returns the error for a command that exists in `release` but is not modelled.
 fn not_modelled(args: &[Vec<u8>], release: Release) -> Option<CommandError> {
     let (since, name) = later(args).filter(|_| is_later_and_not_modelled(args))?;
     since.is_in(release).then(|| {

@@ -17,8 +17,9 @@ const VALKEY: Since = Since::valkey(7, 2);
 const VALKEY_9: Since = Since::valkey(9, 0);
 const NEWEST: Since = Since::redis(8, 10).and_valkey(9, 1);
 
-/// Each entry holds the first releases, the Redis 6.2 field to insert before, and the new field
-/// names. An anchor of the form `name$` means the end of the section that starts with `name`.
+/// Each entry holds the releases that introduced some fields, an anchor, and the names of the new
+/// fields. The anchor is the Redis 6.2 field before which the new fields are inserted. An anchor of
+/// the form `name$` refers to the end of the section whose first field is `name`.
 const FIELDS: &[(Since, &str, &[&str])] = &[
     (VALKEY, "redis_git_sha1", &["server_name", "valkey_version", "valkey_release_stage"]),
     (VALKEY, "lru_clock", &["clients_hz"]),
@@ -166,7 +167,8 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
     (VALKEY_9, "used_cpu_sys$", &["used_active_time_main_thread"]),
 ];
 
-/// Inserts the fields of the node's release into a Redis 6.2 INFO section.
+/// Takes a Redis 6.2 INFO section and inserts the additional fields that exist in the node's
+/// release.
 pub(super) fn add(node: &Node, section: &str) -> String {
     let release = node.config.version.release();
     let mut text = String::new();
@@ -254,8 +256,8 @@ mod tests {
         assert!(names("valkey-8.1", "server").contains(&"availability_zone".to_owned()));
     }
 
-    /// Compares against `tests/data/info`, which lists the sections and fields of freshly started
-    /// real servers.
+    /// Compares the INFO output with `tests/data/info`, which lists the sections and fields
+    /// reported by freshly started real servers.
     #[test]
     fn field_order_matches_real_servers() {
         let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/info");

@@ -1,5 +1,5 @@
-//! The Memory section of INFO. Memory use is not modelled, so these are consistent constants
-//! typical of a small server.
+//! The Memory section of INFO. Memory use is not modelled, so the values are constants. They are
+//! consistent with each other and typical of a small server.
 
 use std::fmt::{self, Write as _};
 
@@ -31,7 +31,7 @@ pub(super) fn human(bytes: u64) -> String {
     )
 }
 
-/// Writes the Redis 6.2 fields. Later ones are added by `fields`.
+/// Writes the Redis 6.2 fields. The `fields` module adds the fields of later releases.
 pub(super) fn memory(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     let limit = node.config.get("maxmemory").unwrap_or_default();
     let scripts = node.clients.scripts.count();

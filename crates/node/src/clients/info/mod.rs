@@ -1,8 +1,8 @@
 //! The INFO command.
 //!
-//! Field names and order follow Redis 6.2.3, and `fields` and `sections` add those of later
-//! releases. Values that are not simulated, such as memory and CPU usage, are plausible constants
-//! so that monitoring tools can parse them.
+//! The field names and their order follow Redis 6.2.3. The `fields` and `sections` modules add the
+//! fields of later releases. Values that are not simulated, such as memory and CPU usage, are
+//! reported as plausible constants so that monitoring tools can parse them.
 
 mod fields;
 mod memory;
@@ -22,7 +22,8 @@ type InfoWriter = fn(&mut String, &Node, &Ctx<'_>) -> fmt::Result;
 
 pub(crate) use memory::USED_MEMORY;
 
-/// An INFO section: its first releases, its title, its writer, and whether it is shown by default.
+/// An INFO section. The fields are the releases that introduced the section, its title, the
+/// function that writes it, and whether it is shown by default.
 struct Section(Since, &'static str, InfoWriter, bool);
 
 const OLD: Since = Since::redis(6, 2);
@@ -56,7 +57,8 @@ pub fn text(node: &Node, ctx: &Ctx<'_>, section: &str) -> String {
     text_of(node, ctx, &[section])
 }
 
-/// Returns the INFO output for several sections, which Redis 7.0 and later accept in one call.
+/// Returns the INFO output for several sections. Since Redis 7.0, INFO accepts more than one
+/// section name.
 pub(crate) fn text_of(node: &Node, ctx: &Ctx<'_>, sections: &[&str]) -> String {
     let is = |name: &str| sections.iter().any(|section| section.eq_ignore_ascii_case(name));
     let (all, default) = (is("all") || is("everything"), is("default"));

@@ -48,8 +48,8 @@ pub(super) fn modules(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result
     )
 }
 
-/// Writes the Latencystats section. Commands take no virtual time, so every percentile is the
-/// minimum of one nanosecond.
+/// Writes the Latencystats section. Commands take no virtual time, so every percentile is reported
+/// as one nanosecond, the smallest possible value.
 pub(super) fn latency(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     let called = node.server.stats.of_commands().filter(|(_, stats)| stats.calls > 0);
     called.map(|(name, _)| name).into_iter().try_for_each(|name| {

@@ -8,7 +8,7 @@ use crate::rules::version::Release;
 use crate::rules::{ByRelease, Since};
 use crate::text::float;
 
-/// Since Redis 7.0, the error for combining STORE with a WITH* option names GEOSEARCHSTORE.
+/// Since Redis 7.0, the error for combining STORE with a WITH* option mentions GEOSEARCHSTORE.
 const NAMES_STORE_COMMAND: Since = Since::redis(7, 0);
 const SHAPES: ByRelease<&str> =
     ByRelease("BYRADIUS and BYBOX", &[(Since::valkey(9, 0), "BYRADIUS, BYBOX and BYPOLYGON")]);
@@ -28,10 +28,11 @@ pub enum GeoForm {
 /// A parsed geospatial search.
 #[derive(Debug, Default)]
 pub(super) struct GeoQuery<'a> {
-    /// The centre of the search, or `None` if it is given as a member of a missing key.
+    /// The centre of the search. This is `None` if the centre was specified as a member and the key
+    /// does not exist.
     pub(super) from: Option<GeoPoint>,
     has_from: bool,
-    /// The search area in metres, and the length of the requested unit in metres.
+    /// The search area, measured in metres, and the number of metres in the requested unit.
     pub(super) shape: Option<(GeoShape, f64)>,
     pub(super) with_distance: bool,
     pub(super) with_hash: bool,

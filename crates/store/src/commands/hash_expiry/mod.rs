@@ -1,4 +1,4 @@
-//! TTLs of hash fields, as in Redis 7.4 and Valkey 9.0.
+//! Hash field expiry, as implemented in Redis 7.4 and Valkey 9.0.
 
 mod parse;
 
@@ -10,7 +10,8 @@ use crate::rules::{ByRelease, Since};
 use crate::time::Millis;
 use parse::{Existence, FieldTtl};
 
-/// Milliseconds added before truncating to seconds: Redis rounds up, Valkey to the nearest.
+/// The number of milliseconds to add before truncating a time to seconds. Redis rounds up, while
+/// Valkey rounds to the nearest second.
 const ROUNDING: ByRelease<i64> = ByRelease(999, &[(Since::VALKEY, 500)]);
 
 /// Implements `HEXPIRE|HPEXPIRE|HEXPIREAT|HPEXPIREAT key time [NX|XX|GT|LT] FIELDS count field …`.

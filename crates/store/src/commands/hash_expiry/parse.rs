@@ -64,7 +64,8 @@ fn deadline(db: &Db<'_>, unit: TimeUnit, word: &[u8]) -> Parsed<Millis> {
     at.ok_or_else(wrong)
 }
 
-/// Parses `FIELDS count field …` after the key. `wrong` is Valkey's error for a mismatched count.
+/// Parses `FIELDS count field …` after the key. `wrong` is the error that Valkey returns if the
+/// count does not match the number of fields.
 pub(super) fn fields<'a>(db: &Db<'a>, wrong: CommandError) -> Parsed<ArgSlice<'a>> {
     match VALKEY_SYNTAX.is_in(db.release) {
         true if !db.is(2, "fields") => Err(CommandError::SYNTAX),
@@ -73,7 +74,7 @@ pub(super) fn fields<'a>(db: &Db<'a>, wrong: CommandError) -> Parsed<ArgSlice<'a
     }
 }
 
-/// Parses a count followed by exactly that many fields of `each` arguments.
+/// Parses a count followed by exactly that many fields. Each field consists of `each` arguments.
 fn counted(words: &[Vec<u8>], each: usize, wrong: CommandError) -> Parsed<&[Vec<u8>]> {
     let Some((count, fields)) = words.split_first() else { return Err(wrong) };
     let count = usize::try_from(integer(count)?).ok().and_then(|count| count.checked_mul(each));
@@ -100,8 +101,8 @@ fn around_fields<'a>(db: &Db<'a>, first: usize) -> Parsed<(ArgSlice<'a>, ArgSlic
 
 /// Parses options and the FIELDS block in any order.
 ///
-/// `option` is called with the remaining arguments and returns how many it consumed. Each field
-/// takes `each` arguments, and `wrong` is the error for an invalid count.
+/// `option` is called with the remaining arguments and returns the number of arguments it consumed.
+/// Each field consists of `each` arguments. `wrong` is the error to return if the count is invalid.
 fn parse_any_order<'a>(
     words: ArgSlice<'a>,
     each: usize,
@@ -173,8 +174,9 @@ pub(super) fn expire<'a>(
     Ok((deadline, ExpireOptions::parse(&conditions)?, fields))
 }
 
-/// Parses a TTL option and returns the number of arguments consumed, or `None` for any other
-/// option. `same` is the keyword that takes no value (PERSIST or KEEPTTL).
+/// Parses a TTL option and returns the number of arguments consumed. Returns `None` if the next
+/// argument is not a TTL option. `same` is the name of the TTL option that takes no value (PERSIST
+/// or KEEPTTL).
 fn lifetime(
     db: &Db<'_>,
     words: &[Vec<u8>],

@@ -13,7 +13,8 @@ struct ZaddOptions {
     absent: bool,
     /// XX: only update existing members.
     present: bool,
-    /// GT or LT: only update a member if its new score is greater or less.
+    /// GT or LT: only update a member if the new score is greater than (GT) or less than (LT) the
+    /// current score.
     only_if: Option<Ordering>,
     /// CH: count updated members in the reply as well as added ones.
     counts_changed: bool,
@@ -63,7 +64,7 @@ impl ZaddOptions {
         Ok((options, at))
     }
 
-    /// Returns the member's new score, or `None` if the options rule out the update. Fails if the
+    /// Returns the member's new score, or `None` if the options prevent the update. Fails if the
     /// result is NaN.
     fn score(&self, before: Option<f64>, given: f64) -> Result<Option<f64>, CommandError> {
         let Some(before) = before else { return Ok((!self.present).then_some(given)) };

@@ -23,7 +23,8 @@ const PRINTS_SHORTEST_SCORES: Since = Since::redis(7, 2);
 
 accessors!(SortedSet, SortedSet);
 
-/// Stores a sorted set at `target` and replies with its size. An empty set deletes the key.
+/// Stores a sorted set at `target` and replies with its size. If the set is empty, deletes the key
+/// instead.
 pub(super) fn store(db: &mut Db<'_>, target: Key<'_>, set: SortedSet) -> CommandResult {
     db.store(target, set.len(), Value::SortedSet(set))
 }
@@ -46,8 +47,8 @@ fn scored(it: &ScoredMember, release: Release) -> Vec<Reply> {
     vec![Reply::bulk(&it.member), Reply::Double(format_score(it.score, release))]
 }
 
-/// Builds a reply from members. Scores are included if `scores_for` gives a release to format them
-/// for.
+/// Builds a reply that lists `members`. If `scores_for` is set, the reply also includes the scores,
+/// formatted for that release.
 fn listed<'s>(
     members: impl Iterator<Item = &'s ScoredMember>,
     scores_for: Option<Release>,

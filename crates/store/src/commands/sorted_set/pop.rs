@@ -41,7 +41,8 @@ impl ScoreEnd {
         (0..count).filter_map(one).collect()
     }
 
-    /// Returns the command to propagate for a pop. It only includes a count if the client gave one.
+    /// Returns the command to propagate for a pop. The command only includes a count if the client
+    /// specified one.
     fn propagated(self, key: &[u8], count: Option<usize>) -> Args {
         let name = match self {
             ScoreEnd::Lowest => "ZPOPMIN",
@@ -77,13 +78,13 @@ pub fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
     let members = write(db, key)?.map(|set| end.pop(set, count)).unwrap_or_default();
     db.set_changed(key, members.len());
     Ok(match db.args {
-        // Without a count, the pair is not nested in either protocol.
+        // Without a count, the reply is a flat array of member and score in both RESP2 and RESP3.
         [_, _] => Reply::Array(members.first().map(|it| scored(it, release)).unwrap_or_default()),
         _ => listed(members.iter(), Some(release)),
     })
 }
 
-/// Pops from the first sorted set that has members, if there is one.
+/// Pops from the first non-empty sorted set, if any.
 fn pop_first(db: &mut Db<'_>, popping: &SortedSetPop) -> Result<Option<Reply>, CommandError> {
     for key in &popping.keys {
         let Some(set) = write(db, key.into())? else { continue };

@@ -84,8 +84,8 @@ struct RangeArgs<'a> {
 }
 
 impl RangeArgs<'_> {
-    /// Parses the arguments starting at the range. Options already implied by the command name
-    /// (`named`) are rejected.
+    /// Parses the arguments, starting with the range bounds. Rejects options that are already
+    /// implied by the command name, as given by `named`.
     fn parse<'a>(
         db: &Db<'a>,
         first: usize,

@@ -18,8 +18,8 @@ const DEFAULT_TRIM_LIMIT: usize = 10_000;
 #[derive(Debug, Clone, Copy)]
 struct Trimming {
     limit: StreamLimit,
-    /// For approximate trimming (`~`), the maximum number of entries to remove, where 0 means no
-    /// limit. Only whole nodes are removed.
+    /// For approximate trimming (`~`), the maximum number of entries to remove, or 0 for no limit.
+    /// Approximate trimming only removes whole stream nodes.
     only_nodes: Option<usize>,
     /// The argument index of the threshold.
     at: usize,
@@ -93,8 +93,8 @@ impl AddOptions {
                 "ERR syntax error, XTRIM must be called with a trimming strategy",
             ));
         }
-        // A master rewrites `~` to `=` but keeps the client's LIMIT, so replicas must accept the
-        // combination.
+        // A master rewrites `~` to `=` but keeps the client's LIMIT option, so a replica must
+        // accept LIMIT without `~`.
         if max_removed.is_some() && !is_approximate && !db.server.is_from_master() {
             return Err(CommandError::fixed(
                 "ERR syntax error, LIMIT cannot be used without the special ~ option",

@@ -29,8 +29,8 @@ struct ItemClaim<'a> {
     /// The FORCE option: also claim entries that are not pending.
     force: bool,
     only_ids: bool,
-    /// True if deleted entries are dropped from the pending list. Redis 6.2 claims them and replies
-    /// with nil instead.
+    /// True if deleted entries are dropped from the pending list. Redis 6.2 instead claims such
+    /// entries and returns nil for them.
     forgets_deleted: bool,
 }
 
@@ -182,7 +182,7 @@ pub fn xclaim(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID]`.
 pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
-    /// At most `count` times this many pending entries are scanned.
+    /// The command scans at most `count * ATTEMPTS_FACTOR` pending entries.
     const ATTEMPTS_FACTOR: usize = 10;
     let mut claim = claim(db)?;
     let (key, start) = (db.key(1), bound(db.arg(5), false)?);

@@ -14,17 +14,19 @@ use crate::time::Millis;
 const EMPTY_READ_CREATES_CONSUMER: Since = Since::redis(7, 2);
 const COUNTS_ENTRIES_READ: Since = Since::redis(7, 0);
 const ALWAYS_PROPAGATES_SETID: Since = Since::redis(7, 2);
-/// Since Redis 7.0, the commands that replicate one read are wrapped in MULTI and EXEC.
+/// Since Redis 7.0, the commands that replicate a single XREADGROUP call are wrapped in MULTI and
+/// EXEC.
 const PROPAGATES_ATOMICALLY: Since = Since::redis(7, 0);
-/// Since Redis 8.10, the new last ID is propagated once per read instead of with each XCLAIM.
+/// Since Redis 8.10, the group's new last ID is propagated once per read instead of with each
+/// XCLAIM.
 const PROPAGATES_LAST_ID_ONCE: Since = Since::redis(8, 10);
 
-/// One consumer's read from one stream.
+/// A read from a single stream by a member of a consumer group.
 pub(super) struct GroupRead<'a> {
     pub(super) key: &'a [u8],
     pub(super) reader: &'a GroupReader,
-    /// The ID to read after. `StreamId::MAX` stands for `>`, meaning entries never delivered to the
-    /// group.
+    /// The ID after which to start reading. `StreamId::MAX` stands for `>`, which selects the
+    /// entries that were never delivered to the group.
     pub(super) after: StreamId,
     pub(super) count: usize,
     pub(super) now: Millis,
@@ -65,7 +67,8 @@ impl GroupRead<'_> {
         args([b"XGROUP", subcommand.as_bytes(), self.key, &self.reader.group, word])
     }
 
-    /// Delivers entries that the group has not seen yet to this consumer.
+    /// Delivers new entries to this consumer. An entry is new if it has never been delivered to the
+    /// group.
     fn deliver(&self, stream: &mut Stream, propagated: &mut Vec<Args>) -> Option<Vec<Reply>> {
         let counts = COUNTS_ENTRIES_READ.is_in(self.release);
         let propagates_setid = ALWAYS_PROPAGATES_SETID.is_in(self.release);
@@ -150,7 +153,8 @@ pub(super) fn xclaim_command(
     words
 }
 
-/// Propagates commands, individually before Redis 7 and as one transaction since.
+/// Propagates a list of commands. Redis 7 and later wrap the commands in a transaction, while older
+/// releases send them individually.
 pub(super) fn propagate_all(db: &mut Db<'_>, mut commands: Vec<Args>) {
     let last = commands.pop();
     if !PROPAGATES_ATOMICALLY.is_in(db.release) {

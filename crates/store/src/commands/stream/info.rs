@@ -10,14 +10,15 @@ use crate::rules::Since;
 use crate::rules::version::Release;
 use crate::time::Millis;
 
-/// Since Redis 7.0, XINFO shows the counters from which the lag of a group is computed.
+/// Since Redis 7.0, XINFO shows the counters that are used to compute a consumer group's lag.
 const REPORTS_LAG: Since = Since::redis(7, 0);
 const REPORTS_ACTIVE_TIME: Since = Since::redis(7, 2);
 const REPORTS_IDEMPOTENCY: Since = Since::redis(8, 6);
 const REPORTS_NACKED: Since = Since::redis(8, 8);
 /// Since Redis 8.4, `radix-tree-nodes` does not count the root.
 const OMITS_ROOT_NODE: Since = Since::redis(8, 4);
-/// Since Redis 7.4, a group that has not reached the first entry lags by the stream length.
+/// Since Redis 7.4, if a group has not read the first entry yet, its lag is the length of the
+/// stream.
 const UNREAD_LAG_IS_LENGTH: Since = Since::redis(7, 4);
 
 type InfoFields = Vec<(&'static str, Reply)>;
@@ -103,8 +104,8 @@ fn of_stream(stream: &Stream, release: Release) -> Reply {
     Reply::map(fields)
 }
 
-/// Computes `radix-tree-nodes`: one node for each branching point among the node IDs, plus one for
-/// each compressed run of bytes in between.
+/// Computes `radix-tree-nodes`. The tree has one node for each position at which the IDs diverge,
+/// and one node for each compressed run of bytes between such positions.
 fn tree_nodes(stream: &Stream, release: Release) -> usize {
     fn below(ids: &[[u8; 16]], from: usize) -> usize {
         let (Some(first), Some(last)) = (ids.first(), ids.last()) else { return 1 };

@@ -16,7 +16,7 @@ use crate::time::Millis;
 
 const UNBALANCED_ERROR_NAMES_COMMAND: Since = Since::redis(7, 2);
 const PLUS_IS_LAST_ENTRY: Since = Since::redis(7, 4);
-/// In Valkey, `+` stands for the last ID, even if that entry was deleted.
+/// In Valkey, `+` refers to the stream's last ID, even if the entry with that ID has been deleted.
 const PLUS_IS_LAST_ID: Since = Since::VALKEY;
 
 /// The parsed arguments of XREAD or XREADGROUP.
@@ -127,7 +127,7 @@ fn unbalanced(db: &Db<'_>) -> CommandError {
     ))
 }
 
-/// Resolves the ID to read after. `>` is represented as `StreamId::MAX`.
+/// Parses the ID after which to start reading. `>` is represented as `StreamId::MAX`.
 fn start(
     db: &mut Db<'_>,
     key: &[u8],
@@ -200,7 +200,7 @@ fn of_stream(
     (!items.is_empty()).then(|| of_key(key, items))
 }
 
-/// Builds the consumer group read for the stream at index `at`.
+/// Builds the `GroupRead` for the stream at index `at`.
 fn of_group<'r>(
     reading: &'r StreamReadRequest,
     at: usize,
@@ -232,7 +232,8 @@ fn reserve_deliveries(db: &mut Db<'_>, reading: &StreamReadRequest) -> Result<()
     Ok(())
 }
 
-/// Replies with the entries found. If there are none, a command with BLOCK waits for them.
+/// Replies with the entries that were found. If there are no entries and the command has the BLOCK
+/// option, blocks the client instead.
 fn reply_or_block(
     db: &Db<'_>,
     found: Vec<[Reply; 2]>,

@@ -28,7 +28,7 @@ impl Journal {
         !noted.contains_key(key)
     }
 
-    /// Records a key's previous value, unless it already has an entry.
+    /// Records a key's previous value, unless the journal already has an entry for the key.
     #[inline]
     pub(super) fn record(&mut self, key: &[u8], before: Option<&StoredValue>) {
         let Some(noted) = &mut self.entries else { return };
@@ -63,7 +63,7 @@ impl Keyspace {
         self.journal.entries.is_some()
     }
 
-    /// Returns true if the journal already has the old value of a key.
+    /// Returns true if the journal has already recorded the key's previous value.
     pub fn is_journaled(&self, key: &[u8]) -> bool {
         self.journal.entries.as_ref().is_some_and(|noted| noted.contains_key(key))
     }

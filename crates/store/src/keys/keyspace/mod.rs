@@ -1,7 +1,8 @@
 //! The keys of a node, grouped by slot.
 //!
-//! Keys are ordered by slot and then by bytes, which matches CLUSTER GETKEYSINSLOT in Redis. KEYS
-//! and SCAN use the same order here, whereas Redis returns them in hash table order.
+//! Keys are ordered by slot and then by their bytes, which matches the output of CLUSTER
+//! GETKEYSINSLOT in Redis. The simulator uses the same order for KEYS and SCAN, whereas Redis
+//! returns those keys in hash table order.
 
 mod journal;
 mod key;
@@ -55,19 +56,22 @@ pub struct Keyspace {
     table: SlotKeyTable,
     len: usize,
     deadlines: BTreeSet<(Millis, Vec<u8>)>,
-    /// An index of hashes with field TTLs. Each is listed no later than its earliest field expiry,
-    /// and stale entries are allowed.
+    /// An index of the hashes that have field TTLs. The deadline recorded for a hash is never later
+    /// than the expiry time of its earliest field. The index may contain stale entries.
     field_deadlines: BTreeSet<(Millis, Vec<u8>)>,
     /// The sum of all key deadlines, for computing the average TTL.
     deadline_sum: i128,
-    /// For a snapshot, the time it was saved, in Unix seconds.
+    /// If this keyspace is a snapshot, the time at which it was saved, in Unix seconds.
     pub saved_at: Option<i64>,
-    /// For a snapshot, the replication ID and offset it was taken at, if known.
+    /// If this keyspace is a snapshot, the replication ID and offset at which it was taken, if
+    /// known.
     pub position: Option<Position>,
-    /// For a snapshot, the replication ID it was taken under. Unlike [`Keyspace::position`], this
-    /// is always recorded, but it is only for observers because real files do not contain it.
+    /// If this keyspace is a snapshot, the replication ID at the time it was taken. Unlike
+    /// [`Keyspace::position`], this field is always recorded. Real RDB files do not contain it, so
+    /// only observers may use it.
     pub copied_in: Option<ReplicationId>,
-    /// The number of flushes, for observers only. A flush does not change the replication ID.
+    /// The number of times the keyspace has been flushed. Only observers use this counter, because
+    /// a flush does not change the replication ID.
     pub flushes: u32,
     /// The undo log of changes since the last AOF fsync.
     journal: Journal,
@@ -109,7 +113,7 @@ impl Keyspace {
         let key = key.into();
         let has_journal = self.has_journal();
         let keys = self.table.entry_mut(key.slot)?.as_mut()?;
-        // Check that the key exists first, to avoid cloning a shared slot for nothing.
+        // Check that the key exists first, to avoid cloning a shared slot unnecessarily.
         if has_journal || Arc::strong_count(keys) > 1 {
             let before = keys.get(&key)?;
             if self.journal.lacks(&key) {
@@ -153,7 +157,7 @@ impl Keyspace {
         }
     }
 
-    /// Sets a key with its TTL and its encoding.
+    /// Inserts an entry, preserving its TTL and encoding.
     pub(crate) fn insert_entry(&mut self, key: &[u8], entry: StoredValue) {
         self.insert(key, entry.value);
         self.set_expiry(key, entry.expires);
@@ -193,8 +197,8 @@ impl Keyspace {
         keys
     }
 
-    /// Returns the keyspace that results from replaying the commands behind this snapshot.
-    /// Encodings are preserved.
+    /// Returns the keyspace that would result from replaying the commands that produced this
+    /// snapshot. String encodings are preserved.
     #[must_use]
     pub fn replayed(&self) -> Keyspace {
         Keyspace { saved_at: None, position: None, ..self.clone() }
@@ -236,7 +240,7 @@ impl Keyspace {
         Some(entry)
     }
 
-    /// Sets or clears a key's expiry time, and returns the previous one.
+    /// Sets or clears a key's expiry time, and returns the previous expiry time.
     pub fn set_expiry<'k>(
         &mut self,
         key: impl Into<Key<'k>>,
@@ -355,7 +359,7 @@ impl Keyspace {
         self.table.slot(slot).map_or(0, SlotKeys::len)
     }
 
-    /// Deletes all keys in a slot and returns their number (§5.8.6).
+    /// Deletes all keys in a slot and returns the number of keys deleted (§5.8.6).
     pub fn delete_slot(&mut self, slot: Slot) -> usize {
         let Some(keys) = self.table.entry_mut(slot).and_then(Option::take) else { return 0 };
         self.len -= keys.len();

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use crate::keys::keyspace::StoredValue;
 
-/// The maximum number of keys kept in a sorted `Vec`. Most slots only have one or two.
+/// The maximum number of keys kept in a sorted `Vec`. Most slots only hold one or two keys.
 const FEW: usize = 32;
 
 type KeyBytes = Box<[u8]>;
 
-/// The keys of one slot. A slot that has grown into a `BTreeMap` is never converted back.
+/// The keys in one slot. Once a slot has switched to a `BTreeMap`, it never switches back to a
+/// `Vec`.
 #[derive(Debug, Clone)]
 pub(super) enum SlotKeys {
     /// Sorted by key.
@@ -56,7 +57,7 @@ impl SlotKeys {
         }
     }
 
-    /// Inserts a key that must not exist yet.
+    /// Inserts a key. The key must not already exist.
     pub(super) fn insert(&mut self, key: &[u8], entry: StoredValue) {
         if let SlotKeys::Few(keys) = self
             && keys.len() == FEW

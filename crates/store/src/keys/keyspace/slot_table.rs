@@ -29,8 +29,8 @@ impl SlotKeyTable {
         Some(&mut page[slot.index() % PAGE_SLOTS])
     }
 
-    /// Returns a slot's keys for modification, creating the slot or unsharing it from clones as
-    /// needed.
+    /// Returns a mutable reference to a slot's keys. Creates the slot if it does not exist, and
+    /// copies it first if it is shared with a clone.
     pub(super) fn slot_or_new(&mut self, slot: Slot) -> &mut SlotKeys {
         let at = slot.index() / PAGE_SLOTS;
         if at >= self.0.len() {

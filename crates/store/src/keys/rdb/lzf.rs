@@ -1,6 +1,6 @@
 //! LZF decompression. Redis compresses RDB strings longer than 20 bytes with LZF.
 
-/// A back reference of three bytes expands to at most 264.
+/// The maximum compression ratio. A three-byte back reference expands to at most 264 bytes.
 pub(super) const RATIO_MAX: usize = 88;
 
 /// Decompresses `packed`. Returns `None` unless the output is exactly `length` bytes.

@@ -25,7 +25,7 @@ pub use write::{length_bytes, string_bytes, value as encode_value, value_bytes};
 
 /// The RDB version of Redis 6.2.
 const VERSION: u16 = 9;
-/// The size of the version and checksum that end a DUMP payload.
+/// The size of the footer of a DUMP payload, which holds the version and the checksum.
 const FOOTER_BYTES: usize = 10;
 
 static CHECKSUM: Crc<u64> = Crc::<u64>::new(&CRC_64_REDIS);
@@ -75,12 +75,14 @@ pub fn restore(bytes: &[u8]) -> Result<Value, RestoreError> {
     restore_within(bytes, u64::MAX).unwrap_or(Err(RestoreError::Value))
 }
 
-/// Like [`restore`], but returns `None` as soon as the value turns out to need more than `limit` bytes.
+/// Like [`restore`], but stops and returns `None` as soon as the decoded value exceeds `limit`
+/// bytes.
 pub fn restore_within(bytes: &[u8], limit: u64) -> Option<Result<Value, RestoreError>> {
     decode(bytes, VERSION, limit, read::value)
 }
 
-/// Checks the footer of a payload and decodes its body. Returns `None` if that needs more than `limit` bytes.
+/// Checks the footer of a payload and decodes its body. Returns `None` if decoding needs more than
+/// `limit` bytes of memory.
 fn decode<T>(
     bytes: &[u8],
     newest: u16,
@@ -95,8 +97,8 @@ fn decode<T>(
     (!reader.is_over_limit()).then_some(decoded)
 }
 
-/// Verifies the checksum and that the version is at most `newest`, and returns the payload without
-/// its footer.
+/// Checks that the checksum is correct and that the version is at most `newest`. Returns the
+/// payload without its footer.
 fn split_footer(bytes: &[u8], newest: u16) -> Result<&[u8], RestoreError> {
     let body = bytes.len().checked_sub(FOOTER_BYTES).ok_or(RestoreError::Footer)?;
     let (body, footer) = bytes.split_at(body);
@@ -197,7 +199,7 @@ mod tests {
         ]
     }
 
-    /// Adds a group with two consumers, one of which has every entry pending.
+    /// Adds a group with two consumers. All entries are pending for one of the consumers.
     fn add_group(stream: &mut Stream) {
         let mut group = StreamGroup { last_id: stream.last_id, ..StreamGroup::default() };
         for consumer in [b"busy", b"idle"] {

@@ -55,7 +55,8 @@ fn list(elements: Vec<Vec<u8>>) -> Option<Value> {
     (!elements.is_empty()).then(|| Value::List(elements.into()))
 }
 
-/// Builds a set, using the intset encoding if it fits, regardless of how it was stored.
+/// Builds a set. The intset encoding is used if the members allow it, regardless of the encoding in
+/// the payload.
 fn set(members: Vec<Vec<u8>>) -> Option<Value> {
     let count = members.len();
     let mut set = Set::default();
@@ -65,7 +66,8 @@ fn set(members: Vec<Vec<u8>>) -> Option<Value> {
     (count > 0 && set.len() == count).then_some(Value::Set(set))
 }
 
-/// Builds a sorted set, using the ziplist encoding if it fits, regardless of how it was stored.
+/// Builds a sorted set. The ziplist encoding is used if the members allow it, regardless of the
+/// encoding in the payload.
 fn sorted_set(members: Vec<(Vec<u8>, f64)>) -> Option<Value> {
     let mut set = SortedSet::default();
     let are_good = members
@@ -91,7 +93,8 @@ fn hash_with_deadlines(reader: &mut RdbReader<'_>) -> Option<Value> {
     (!hash.fields.is_empty()).then_some(Value::Hash(hash))
 }
 
-/// Builds a hash, using the ziplist encoding if it fits, regardless of how it was stored.
+/// Builds a hash. The ziplist encoding is used if the fields allow it, regardless of the encoding
+/// in the payload.
 fn hash(words: &[Vec<u8>]) -> Option<Value> {
     let mut hash = Hash::default();
     for pair in words.chunks(2) {
@@ -126,14 +129,14 @@ impl<'a> RdbReader<'a> {
         self.budget.is_none()
     }
 
-    /// Accounts for decoded data before it is allocated.
+    /// Deducts `bytes` from the memory budget. Call this before allocating decoded data.
     pub(super) fn allocate(&mut self, bytes: u64) -> Option<()> {
         self.budget = self.budget?.checked_sub(bytes);
         self.budget.map(drop)
     }
 
-    /// Reads a ziplist, listpack or intset, and checks that its worst-case expansion (one element
-    /// per two bytes) fits the budget.
+    /// Reads a ziplist, listpack or intset, and checks that its decoded form fits in the memory
+    /// budget. The check assumes the worst case of one element for every two bytes.
     pub(super) fn packed(&mut self) -> Option<Vec<u8>> {
         let room = self.budget;
         let packed = self.string()?;
@@ -193,8 +196,8 @@ impl<'a> RdbReader<'a> {
             Length::Special(3) => {
                 let (packed, length) = (self.plain_length()?, self.plain_length()?);
                 let packed = self.take(packed)?;
-                // LZF cannot expand this much, so treat the payload as corrupt rather than over
-                // budget.
+                // LZF cannot expand data by this much, so report a corrupt payload instead of an
+                // exceeded memory budget.
                 (length <= packed.len().saturating_mul(lzf::RATIO_MAX)).then_some(())?;
                 self.allocate(length as u64)?;
                 return lzf::unpack(packed, length);

@@ -1,5 +1,5 @@
-//! The RDB encoding of streams. Each listpack starts with a master entry, and the other entries are
-//! stored as deltas from its ID and field names.
+//! The RDB encoding of streams. Each listpack starts with a master entry. The remaining entries are
+//! delta-encoded against the ID and field names of the master entry.
 
 use super::read::RdbReader;
 use super::write::{length, string};
@@ -153,7 +153,8 @@ fn read_group(reader: &mut RdbReader<'_>) -> Option<StreamGroup> {
     (group.pending.len() == times.len()).then_some(group)
 }
 
-/// Reads a node's live entries, and returns them with the entry count including deleted ones.
+/// Reads a stream node. Returns its live entries and the total number of entries, including deleted
+/// ones.
 fn read_node(
     reader: &mut RdbReader<'_>,
     key: &[u8],
@@ -180,7 +181,8 @@ fn read_node(
             words(&mut elements, pairs.checked_mul(2)?)?
         };
         integer(&mut elements)?;
-        // Entries that share their field names expand quadratically.
+        // Entries can reuse the field names of the master entry, so the decoded size can be
+        // quadratic in the input size.
         reader.allocate(all.footprint())?;
         if flags & DELETED == 0 {
             items.push(StreamEntry { id, words: all });

@@ -78,7 +78,8 @@ fn write_hash(out: &mut Vec<u8>, hash: &Hash) {
         out.extend(first.0.to_le_bytes());
         length(out, hash.fields.len());
         for (field, value) in &hash.fields {
-            // The TTL is stored relative to the earliest one, plus 1. Zero means no TTL.
+            // Each TTL is stored as its offset from the earliest TTL, plus 1. Zero means that the
+            // field has no TTL.
             let later = hash.deadline(field).map_or(0, |deadline| (deadline - first).0 + 1);
             length(out, usize::try_from(later).unwrap_or_default());
             string(out, field);
@@ -133,8 +134,8 @@ struct NodeFill {
 }
 
 impl NodeFill {
-    /// Adds an element. Returns true if it fits in the current node, or false if it starts a new
-    /// one.
+    /// Adds an element. Returns true if the element fits in the current node, or false if it starts
+    /// a new node.
     fn takes(&mut self, content: usize) -> bool {
         let more = content + ziplist::prevlen_bytes(content);
         let fits = self.used.is_some_and(|used| used + more <= QUICKLIST_NODE_BYTES);

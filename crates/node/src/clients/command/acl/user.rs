@@ -182,7 +182,7 @@ impl AclUser {
         let fits = |channel: &Vec<u8>| {
             let own = &mut self.channels.iter();
             match are_patterns {
-                // PSUBSCRIBE patterns must match an allowed pattern literally.
+                // A PSUBSCRIBE pattern must be identical to one of the allowed patterns.
                 true => own.any(|pattern| pattern == channel),
                 false => own.any(|pattern| glob::matches(pattern, channel)),
             }

@@ -1,8 +1,9 @@
 //! COMMAND INFO replies for Redis 7.0 and later, recorded from real servers.
 //!
-//! Each line of `facts.txt` holds letters for the versions it applies to, a command name, and the
-//! reply fields: arity, flags, key positions, categories, tips and key specs. Lists are in square
-//! brackets. An index-based key spec is written `(flags;first last step limit)`.
+//! Each line of `facts.txt` starts with letters that identify the versions it applies to. They are
+//! followed by a command name and the reply fields: arity, flags, key positions, categories, tips
+//! and key specs. Lists are enclosed in square brackets. An index-based key spec is written as
+//! `(flags;first last step limit)`.
 
 use std::iter::Peekable;
 use std::str::Chars;
@@ -40,7 +41,7 @@ pub(super) fn names(release: Release) -> impl Iterator<Item = &'static str> {
     lines(release).map(|(name, _)| name)
 }
 
-/// Returns the COMMAND INFO entry for `name`, or `None` if the release lacks the command.
+/// Returns the COMMAND INFO entry for `name`, or `None` if the command does not exist in `release`.
 pub(super) fn describe(release: Release, name: &str) -> Option<Reply> {
     let (name, fields) = lines(release).find(|(own, _)| own.eq_ignore_ascii_case(name))?;
     Some(description(release, name, fields))
@@ -70,7 +71,8 @@ fn list(text: &mut Peekable<Chars<'_>>, is_nested: bool) -> Vec<Reply> {
         match character {
             ' ' => {}
             ']' => break,
-            // Top-level lists are sets. Nested lists are key spec maps, except for their `flags`.
+            // Top-level lists become sets. Nested lists are key specs and become maps, except that
+            // the `flags` list of a key spec is also a set.
             '[' if is_nested && elements.last() != Some(&Reply::bulk("flags")) => {
                 elements.push(Reply::Map(list(text, true)));
             }

@@ -41,8 +41,8 @@ pub(super) fn migrate_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// Parses slot ranges up to the first non-numeric argument, and returns them with that argument's
-/// index. This node must own all of the slots.
+/// Parses slot ranges up to the first non-numeric argument. Returns the slots and the index of that
+/// argument. This node must own all of the slots.
 fn ranges(call: &CommandCall<'_, '_>, from: usize) -> Result<(SlotSet, usize), CommandError> {
     let mut all = SlotSet::default();
     let mut runs: Vec<(Slot, Slot)> = Vec::new();

@@ -60,8 +60,8 @@ fn ranges(words: &[Vec<u8>]) -> Result<SlotSet, CommandError> {
     Ok(all)
 }
 
-/// Implements CLUSTER SYNCSLOTS, with which a master replicates its migration state. Ordinary
-/// clients may not send it.
+/// Implements CLUSTER SYNCSLOTS, which a master uses to replicate its migration state. Ordinary
+/// clients may not send this command.
 pub(super) fn sync_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.replication.upstream.link() != Some(call.client) {
         return Err(CommandError::fixed(

@@ -1,5 +1,5 @@
-//! Membership, replication and epochs: MEET, FORGET, REPLICATE, FAILOVER, RESET, BUMPEPOCH, SET-CONFIG-EPOCH,
-//! SAVECONFIG.
+//! CLUSTER subcommands for membership, replication and epochs: MEET, FORGET, REPLICATE, FAILOVER,
+//! RESET, BUMPEPOCH, SET-CONFIG-EPOCH and SAVECONFIG.
 
 use std::net::IpAddr;
 
@@ -76,7 +76,7 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
         if bus.owns_slots(node) {
             return Err(CommandError::fixed("ERR Can't forget a node that owns slots"));
         }
-        // Without a majority, this node's view of slot ownership may be stale.
+        // If this node cannot reach a majority of masters, its view of slot ownership may be stale.
         if !bus.reaches_majority(call.ctx.now.millis(), call.node.config.node_timeout) {
             return Err(CommandError::fixed(
                 "ERR Can't forget a node while most masters are silent",
@@ -141,8 +141,8 @@ fn start_failover(call: &mut CommandCall<'_, '_>, mode: FailoverMode) -> Command
 }
 
 /// Implements `CLUSTER FAILOVER FORCE REPLICAID id` (Valkey 9.0). A master that is shutting down
-/// sends this to all replicas through the replication stream, and only the named replica acts on
-/// it.
+/// sends this command to all of its replicas through the replication stream. Only the replica with
+/// the given ID starts a failover.
 pub(super) fn failover_from_master(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !FAILOVER_TAKES_REPLICAID.is_in(call.release()) {
         return Err(call.subcommand_syntax_error());

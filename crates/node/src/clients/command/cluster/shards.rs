@@ -20,8 +20,8 @@ pub(super) fn shard_id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
     call.node.bus.shard_id(call.ctx.ids, node).id().to_string()
 }
 
-/// Groups the known nodes by shard. Shards appear in CLUSTER NODES order, each starting with the
-/// node that created it.
+/// Groups the known nodes by shard. The shards are listed in the same order as in CLUSTER NODES.
+/// Within a shard, the node that created the shard comes first.
 fn members(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
     let bus = &call.node.bus;
     let table = &bus.table;

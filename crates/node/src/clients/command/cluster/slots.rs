@@ -47,11 +47,12 @@ pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// A parser for a command's slot arguments. The flag selects whether the slots must be assigned or
-/// unassigned.
+/// A function that parses the slot arguments of a command. If the boolean is true, the slots must
+/// already be assigned. Otherwise they must be unassigned.
 type SlotArgsParser = fn(&CommandCall<'_, '_>, bool) -> Result<BTreeSet<Slot>, CommandError>;
 
-/// Parses the slots of ADDSLOTS or DELSLOTS. All of them are validated before any is changed.
+/// Parses the slot arguments of ADDSLOTS or DELSLOTS. Every slot is validated before any change is
+/// made.
 pub(super) fn listed(
     call: &CommandCall<'_, '_>,
     assigned: bool,
@@ -78,7 +79,8 @@ pub(super) fn ranged(
     Ok(slots)
 }
 
-/// Adds a slot to `slots`, rejecting duplicates and slots in the wrong state.
+/// Adds a slot to `slots`. Fails if the slot is a duplicate, or if its assignment state does not
+/// match `assigned`.
 fn take(
     call: &CommandCall<'_, '_>,
     slots: &mut BTreeSet<Slot>,
@@ -96,8 +98,8 @@ fn take(
     Ok(())
 }
 
-/// Rejects slot changes on a replica if `replicas-change-no-slots` is enabled. Every real release
-/// allows them.
+/// Rejects slot changes on a replica if the `replicas-change-no-slots` rule is enabled. All real
+/// releases allow such changes.
 fn may_change_slots(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     let bus = &call.node.bus;
     match !bus.is_master() && bus.rules.version.has(Rule::ReplicasChangeNoSlots) {
@@ -115,8 +117,8 @@ pub(super) fn add(call: &mut CommandCall<'_, '_>, named: SlotArgsParser) -> Comm
     Ok(Reply::ok())
 }
 
-/// Implements CLUSTER DELSLOTS and DELSLOTSRANGE. They work on any owner's slots, but only change
-/// the local view (§9.8).
+/// Implements CLUSTER DELSLOTS and DELSLOTSRANGE. These commands also accept slots owned by other
+/// nodes, but only change this node's view of the cluster (§9.8).
 pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: SlotArgsParser) -> CommandResult {
     may_change_slots(call)?;
     let slots = named(call, true)?;
@@ -126,8 +128,8 @@ pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: SlotArgsParser) -> C
     Ok(Reply::ok())
 }
 
-/// Refuses to give up a slot that this node has just imported, because the command probably comes
-/// from a concurrent reshard or repair (`imports-are-defended`).
+/// Rejects a command that would remove a slot that this node has just imported
+/// (`imports-are-defended`). Such a command probably comes from a concurrent reshard or repair.
 pub(super) fn check_not_just_imported(
     call: &CommandCall<'_, '_>,
     slot: Slot,

@@ -1,5 +1,5 @@
-//! Tests of CLUSTER subcommands on several nodes. Single-node replies are checked elsewhere against
-//! recordings of real servers.
+//! Tests for CLUSTER subcommands that involve several nodes. Single-node replies are checked
+//! elsewhere against recordings of real servers.
 
 use crate::effect::Input;
 use crate::lab::{CLIENT, Lab, slot};

@@ -1,5 +1,5 @@
-//! Scripts that never finish. Such a script blocks the event loop. After the time limit, other
-//! clients get BUSY errors and can kill it.
+//! Handling of scripts that never finish. Such a script blocks the event loop. Once the time limit
+//! has passed, other clients get BUSY errors and can kill the script.
 
 use super::ScriptRequest;
 use crate::Node;

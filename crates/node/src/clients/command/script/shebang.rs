@@ -12,7 +12,8 @@ const HAS_PLUGGABLE_ENGINES: Since = Since::VALKEY;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct ScriptFlags {
-    /// True if the script has a shebang. Otherwise each command is checked when it is called.
+    /// True if the script has a shebang. Without a shebang, each command is checked when the script
+    /// calls it.
     pub(super) are_declared: bool,
     pub(super) no_writes: bool,
     /// The `allow-cross-slot-keys` flag.

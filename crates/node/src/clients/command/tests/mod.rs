@@ -1,4 +1,4 @@
-//! Tests of data-type commands that need a cluster.
+//! Tests for data type commands that need a cluster.
 
 mod hash_expiry;
 mod replicated;
