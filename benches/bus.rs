@@ -182,7 +182,7 @@ impl Cluster {
     }
 }
 
-/// Returns true if this size was named on the command line, or if none was.
+/// Returns true if this cluster size was given on the command line, or if no sizes were given.
 fn wanted(count: usize) -> bool {
     let sizes: Vec<usize> = std::env::args().filter_map(|word| word.parse().ok()).collect();
     sizes.is_empty() || sizes.contains(&count)

@@ -1,8 +1,8 @@
 //! Benchmarks idle clusters and cluster startup.
 //!
 //! The idle benchmarks start after five minutes of warm-up, and report virtual seconds per
-//! wall-clock second. The startup benchmarks cover a pre-converged cluster and one whose nodes must
-//! boot and connect.
+//! wall-clock second. The startup benchmarks measure two cases: a cluster that has already
+//! converged, and a cluster whose nodes must first boot and connect.
 
 use divan::counter::ItemsCount;
 use redis_cluster_sim::node::config::Config;

@@ -1,5 +1,5 @@
-//! Benchmarks sweep throughput in seeds per second. Each run kills one master of 3+3 nodes and
-//! simulates a minute.
+//! Benchmarks sweep throughput in seeds per second. Each run kills one master in a cluster of three
+//! masters and three replicas, and simulates one minute.
 
 use std::num::NonZeroUsize;
 

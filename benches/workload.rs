@@ -8,7 +8,7 @@ use redis_cluster_sim::{
     scenario::{self, plan::Plan},
 };
 
-/// Ten minutes with two crashes, a partition, a pause, and a slow and lossy link.
+/// A ten-minute scenario with two crashes, a partition, a pause, and a slow and lossy link.
 const FAULTS: &str = r#"
 [config]
 cluster-node-timeout = 2000

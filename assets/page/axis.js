@@ -9,8 +9,8 @@ const MAX_GAP = 3 * Math.max(1, ...RUNS.map(({ timeout }) => timeout)) * 1000;
 // The fractions of the width that are reserved before the first stop and after the last.
 const [LEFT_MARGIN, RIGHT_MARGIN] = [0.04, 0.08];
 
-// The positions that the step buttons move between. Steps from different runs share a stop if they
-// happen at the same time.
+// The stops, which are the positions that the step buttons move between. Steps from different runs
+// share a stop if they happen at the same time.
 const STOPS = (() => {
   const next = RUNS.map(() => 0);
   const stops = [];
@@ -41,12 +41,12 @@ const AXIS = (() => {
   return { positions, folds };
 })();
 
-// Returns the index of the last completed stop, or -1 before the first.
+// Returns the index of the last stop that has been reached, or -1 if no stop has been reached yet.
 const stopAt = ({ at, counts }) =>
   firstWhere(STOPS, (stop) => stop.at > at || stop.ends.some((end, run) => end > counts[run])) - 1;
 
-// Interpolates the position of a time after `stop`. A moment partway through the events of the next
-// stop snaps to that stop.
+// Interpolates the position of a time that lies after `stop`. If some of the next stop's events
+// have already been applied, the position snaps to the next stop.
 function positionAfterStop(stop, at, isInsideNext) {
   if (stop < 0) return isInsideNext && STOPS.length ? AXIS.positions[0] : 0;
   const from = AXIS.positions[stop];

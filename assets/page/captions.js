@@ -60,7 +60,7 @@ function cutOff(ways) {
   return `Traffic from ${list(from)} to ${isAll(to) ? "the other nodes" : list(to)} is blocked`;
 }
 
-// Explains which of several nodes that flagged a peer count towards the quorum.
+// Explains which of the nodes that flagged a peer count towards the quorum.
 function quorumDetail(state, nodes) {
   const voters = state.voters(nodes[0]);
   const masters = unique(nodes).filter((node) => voters.includes(node));
@@ -103,8 +103,8 @@ function quorumCaption(events, state) {
   ];
 }
 
-// Returns the headline for nodes that clear a failure flag. In a large cluster, it includes the
-// time at which the last one did so.
+// Returns the headline for nodes that clear a failure flag. In a large cluster, the headline
+// includes the time at which the last node cleared the flag.
 function flagCleared({ events, nodes, at }, flag) {
   const took = CLUSTER.length > UNGROUPED_MAX && at > events[0].at ? `, by ${duration(at - RUN.zero)}` : "";
   return `${withVerb(nodes, "clears", "clear")} ${flag} for ${list(named(events, "about"))}${took}.`;

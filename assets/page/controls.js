@@ -1,4 +1,5 @@
-// Navigation through the run: buttons, keyboard shortcuts, the slider and links to a moment.
+// Handles navigation through the run: buttons, keyboard shortcuts, the slider and links to a
+// specific moment.
 
 const SLIDER = document.getElementById("time");
 const PLAY = document.getElementById("play");
@@ -59,8 +60,8 @@ function drawClock(stop) {
   document.getElementById("next").disabled = stop === STOPS.length - 1;
 }
 
-// Returns the URL fragment for the current moment: `#t=MICROSECONDS`, followed by `.N` if only the
-// first N stops with that timestamp are complete.
+// Returns the URL fragment for the current moment, in the form `#t=MICROSECONDS`. Several stops can
+// share a timestamp. If only the first N of them have been reached, `.N` is appended.
 function momentHash() {
   const all = momentAt(now.at).counts;
   if (now.counts.every((count, run) => count === all[run])) return `#t=${now.at}`;
@@ -94,7 +95,7 @@ function goToStop(stop) {
 
 const goBack = () => {
   const at = stopAt(now);
-  // Between two stops, going back lands on the earlier one.
+  // If the current time is between two stops, go back to the earlier stop.
   const isAtStop = at < 0 || now.at === STOPS[at].at;
   goToStop(isAtStop ? at - 1 : at);
 };

@@ -4,9 +4,9 @@
 // apart.
 const TOLERANCE = 100_000;
 
-// The first step of either run that has no match in the other, as `{ run, at, end, what, later }`.
-// `later` is the time at which the other run has the same step, if it does. Null if there is only
-// one run or no difference.
+// The first step of either run that has no match in the other run, as
+// `{ run, at, end, what, later }`. If the same step occurs later in the other run, `later` is the
+// time of that step. The value is null if there is only one run or the runs do not differ.
 const DIFFERENCE = (() => {
   if (RUNS.length < 2) return null;
   const allHeadlines = RUNS.map((run) => run.headlines());

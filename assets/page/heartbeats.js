@@ -22,7 +22,8 @@ const NAMED_RINGS_MAX = 7;
 const ARE_NAMED = MEMBERS.length <= NAMED_RINGS_MAX + 1;
 document.body.classList.toggle("ringed", HAS_RINGS && ARE_NAMED && Boolean(HOST.moved));
 
-// The ring container for each card. It is hidden from screen readers, which use the matrix instead.
+// The element that contains the rings of each card. Rings are hidden from screen readers, which use
+// the matrix instead.
 const ringsOf = new Map([...RINGS].map(([node, rings]) => [node, element("span", { "class": `rings ${ARE_NAMED ? "" : "many"}`, "aria-hidden": "true" }, ...rings.values())]));
 
 // The heartbeats loaded so far: receive times for each pair of nodes, and all packets ordered by
@@ -68,7 +69,8 @@ function middle(of) {
   return [box.left + box.width / 2 - stage.left, box.top + box.height / 2 - stage.top];
 }
 
-// Returns the centre and radius of a ring. A clipped ring gets radius 0 and the centre of its card.
+// Returns the centre and radius of a ring. If the ring does not fit on its card, returns the centre
+// of the card and a radius of 0.
 function ringPosition(node, about) {
   const ring = ringOf(node, about);
   if (!positions.has(ring)) {

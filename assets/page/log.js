@@ -61,8 +61,8 @@ function drawPanel(state, step) {
   PANEL.scrollTop = isLog ? PANEL.scrollHeight : 0;
 }
 
-// Selects the node shown in the panel. With null, the panel follows the node that acts in each
-// step.
+// Selects the node shown in the panel. If `node` is null, the panel shows whichever node is active
+// in the current step.
 function choose(node) {
   chosen = node;
   HOST.chosen?.(node === null ? null : nameOf(node));

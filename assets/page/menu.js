@@ -66,7 +66,7 @@ const cardAt = ({ clientX, clientY }) => document.elementFromPoint(clientX, clie
 
 if (HOST.toggleLink && !IS_DENSE) {
   STAGE.addEventListener("pointerdown", (event) => {
-    // Touch drags scroll the page, so touch users cut links through the menu instead.
+    // On a touch screen, dragging scrolls the page, so links can only be cut through the menu.
     dragStart = event.pointerType === "touch" || event.button ? null : event.target.closest(".card");
   });
   addEventListener(

@@ -1,6 +1,6 @@
-// Draws the messages, slot moves and role changes of a step as arrows between cards. Arrows run in
-// a channel between the masters and the replicas so that they never cover a card. An undelivered
-// message ends in a cross.
+// Draws the messages, slot moves and role changes of a step as arrows between cards. Arrows are
+// routed through the gap between the masters and the replicas (the "channel") so that they never
+// cover a card. The arrow for an undelivered message ends in a cross.
 
 const ARROWS = svgElement("svg", { "class": "arrows", "aria-hidden": "true" });
 if (!IS_DENSE) STAGE.append(ARROWS);
@@ -62,8 +62,8 @@ function messageOf(step, state) {
   }
 }
 
-// Returns the point and side at which an arrow attaches to a node's card. Nodes without a card
-// attach at the right edge of the stage.
+// Returns the point and side at which an arrow attaches to a node's card. If the node has no card,
+// the arrow attaches to the right edge of the stage.
 function port(node, shift, channel) {
   const card = CARDS.get(node);
   if (!card) return { x: STAGE.clientWidth - 4, y: channel, side: 0, end: STAGE.clientWidth + 8 };
@@ -71,11 +71,12 @@ function port(node, shift, channel) {
   const x = card.offsetLeft + card.offsetWidth * (0.5 + shift);
   if (row === 0) return { x, y: card.offsetTop + card.offsetHeight, side: -1 };
   if (row === 1) return { x, y: card.offsetTop, side: 1 };
-  // Replicas in lower rows are reached through the gap to the left of their column.
+  // Route arrows to replicas in lower rows through the gap to the left of their column.
   return { x: card.offsetLeft - 5, y: card.offsetTop + card.offsetHeight / 2, side: 0, end: card.offsetLeft };
 }
 
-// Returns the SVG path from a port to the channel.
+// Returns the SVG path from an arrow's attachment point to the gap between the masters and the
+// replicas.
 const toChannel = ({ x, y, end }, channel) =>
   end === undefined ? `M${x} ${y}V${channel}` : `M${end} ${y}H${x}V${channel}`;
 const fromChannel = ({ x, y, end }, channel) => `M${x} ${channel}V${y}${end === undefined ? "" : `H${end}`}`;
@@ -86,8 +87,8 @@ function arrowHead({ x, y, side, end }) {
   return `M${x} ${y}l${-size} ${-side * 1.6 * size}h${2 * size}z`;
 }
 
-// Returns the x coordinate where an undelivered message stops: at the first partition in its path,
-// or else at the receiver's column.
+// Returns the x coordinate at which the arrow for an undelivered message stops. This is the first
+// partition in its path, or the receiver's column if there is no partition.
 function deadEnd(start, { x }) {
   const walls = [...STAGE.querySelectorAll(".wall")].map((wall) => wall.offsetLeft);
   const between = walls.filter((wall) => (wall - start.x) * (wall - x) < 0);
@@ -98,7 +99,7 @@ function deadEnd(start, { x }) {
 
 const cross = (x, y) => `M${x - 9} ${y - 9}l18 18M${x - 9} ${y + 9}l18 -18`;
 
-// Returns the y coordinate of the channel.
+// Returns the y coordinate of the gap between the masters and the replicas.
 function channelLevel() {
   const masters = SHOWN.map(([master]) => CARDS.get(master));
   const top = Math.max(...masters.map((card) => card.offsetTop + card.offsetHeight));

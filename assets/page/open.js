@@ -1,5 +1,5 @@
-// The viewer's entry point. `DATA` holds one run, or two to show side by side. The playground
-// passes `HOST` to control the viewer:
+// The viewer's entry point. `DATA` holds either a single run or two runs to show side by side. The
+// playground passes `HOST` to control the viewer:
 //
 // - `at` is the initial time, `end` is the end of the run, and `speed()` returns the playback speed
 //   as a fraction of real time.

@@ -4,13 +4,15 @@
 
 // The kinds of steps for which playback slows down.
 const DECISIONS = ["suspect", "reported", "fail", "candidate", "election", "vote", "promoted"];
-// The minimum real time, in milliseconds, spent approaching one of those steps.
+// The minimum real time, in milliseconds, that playback takes to reach a step listed in
+// `DECISIONS`.
 const MIN_DECISION_MS = 1200;
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
-// The segment being played, from moment `from` to time `to`. `stop` is the stop at its end, or null
-// if there is none. Playing it takes `durationMs`, and the last frame is then held for `holdMs()`.
+// The segment being played, from moment `from` to time `to`. `stop` is the stop at the end of the
+// segment, or null if there is none. The segment takes `durationMs` to play, and its last frame is
+// then held for `holdMs()`.
 let segment = null;
 let frame = null;
 
@@ -19,14 +21,14 @@ const isPlaying = () => frame !== null;
 // Estimates the time needed to read the current caption, in milliseconds.
 const readingTime = () => 900 + 28 * captionText.length;
 
-// Returns the segment that leads to the next stop on a standalone page.
+// Returns the playback segment that leads to the next stop on a standalone page.
 function captionSegment(from, next) {
   if (next === STOPS.length) return null;
   const isSeen = !reducedMotion.matches && STOPS[next].at - from.at >= 200_000;
   return { from, stop: next, to: STOPS[next].at, durationMs: isSeen ? 1200 : 0, holdMs: readingTime };
 }
 
-// Returns the next segment in the playground, where the user controls the speed.
+// Returns the next playback segment in the playground, where the user controls the speed.
 function liveSegment(from, next) {
   const speed = HOST.speed();
   const stop = STOPS[next]?.at <= HOST.end ? next : null;

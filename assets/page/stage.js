@@ -1,10 +1,11 @@
-// The stage has one column per shard: a band with the shard's slots and availability, then cards
-// for the master and its replicas. Each card shows the node's failure flags and the reports that it
-// has collected.
+// The stage, which is the main view of the cluster. It has one column per shard. Each column starts
+// with a banner that shows the shard's slots and availability, followed by cards for the master and
+// its replicas. Each card shows the node's failure flags and the failure reports that it has
+// collected.
 
 const STAGE = part("stage");
-// Beyond `COLUMNS_MAX` shards, only the active ones are shown. If there are still too many, the
-// stage switches to a dense layout without arrows.
+// If there are more than `COLUMNS_MAX` shards, only the active shards are shown. If there are still
+// too many, the stage switches to a dense layout without arrows.
 const IS_SIDE_BY_SIDE = document.body.classList.contains("two");
 const COLUMNS_MAX = IS_SIDE_BY_SIDE ? 5 : 7;
 // Quorums larger than this are shown as a count instead of one box per master.
@@ -26,15 +27,17 @@ const SHOWN = (() => {
 })();
 const IS_DENSE = SHOWN.length > COLUMNS_MAX;
 const HAS_REPLICAS = SHOWN.some((column) => column.length > 1);
-// The number of flagged peers listed on a card. Any more are summarised as counts.
+// The maximum number of flagged peers listed on a card. If there are more, the card shows counts
+// instead.
 const LISTED_MAX = IS_DENSE ? 2 : HAS_REPLICAS ? 3 : 4;
-// In presentation mode, only one fits.
+// In presentation mode, there is only room for one peer.
 const listedMax = () => (isPresentation() ? 1 : LISTED_MAX);
 
 // The maximum number of keys shown on a card.
 const KEYS_MAX = 3;
 
-// The node selected for the side panel, or null to follow the acting node.
+// The node selected for the side panel, or null to show whichever node is active in the current
+// step.
 let chosen = null;
 
 const CARDS = new Map();
@@ -46,7 +49,7 @@ const BANDS = SHOWN.map((column, at) => {
   if (!IS_DENSE) STAGE.append(band);
   column.forEach((node, row) => {
     const card = element("button", { "class": "card", "data-node": node });
-    // Leave one grid row free below the master as a channel for arrows.
+    // Leave one grid row free below the master to make room for arrows.
     if (!IS_DENSE) card.style.gridArea = `${row ? row + 3 : 2} / ${at + 1}`;
     card.addEventListener("click", () => {
       choose(chosen === node ? null : node);
@@ -72,7 +75,8 @@ const ABSENT = (() => {
     leftOut && `${leftOut} other nodes are left out of this page (--nodes shows them)`,
   ].filter(Boolean);
 })();
-// Put the notes in the side panel, clear of the arrows. The side-by-side layout has no panel.
+// Put the notes in the side panel, where they do not overlap the arrows. The side-by-side layout
+// has no panel, so it shows them on the stage.
 if (ABSENT.length) (IS_SIDE_BY_SIDE ? STAGE : BOX.querySelector("aside")).prepend(element("p", { class: "others" }, ABSENT.join("; ")));
 
 const WORDS = { silent: ["no pong:", "…"], suspect: ["PFAIL:", "?"], fail: ["FAIL:", "✕"] };
@@ -83,7 +87,7 @@ function quorumBoxes(kind, needed, taken, inFlight = []) {
   if (IS_DENSE || needed > QUORUM_BOXES_MAX) {
     const count = taken.length + inFlight.length;
     const isMore = count > needed;
-    // Past the quorum, show only the total to avoid text like "98 of 51".
+    // Once the quorum is exceeded, show only the total to avoid text like "98 of 51".
     const text = !isMore ? `${count} of ${needed}` : kind === "vote" ? `by ${count}` : `${count} masters`;
     return [element("span", { class: "count" }, text)];
   }

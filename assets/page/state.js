@@ -12,11 +12,11 @@ const OUTAGES = (() => {
   return merged;
 })();
 
-// All events in time order, plus two kinds of synthetic events: `silent` at the send time of a ping
-// that later led to PFAIL, and `writable` at the end of each outage.
+// All events in time order, including two kinds of synthetic events. A `silent` event marks the
+// sending of a ping that later led to PFAIL, and a `writable` event marks the end of an outage.
 //
-// At equal times, failure reports sort before their consequences, so that a message with several
-// reports forms a single step.
+// When timestamps are equal, failure reports sort before their consequences, so that a message with
+// several reports forms a single step.
 const EVENTS = (() => {
   const silences = RUN.events
     .filter((event) => event.is === "suspect" && event.silent !== null)
@@ -141,8 +141,8 @@ class State {
     return Math.floor(this.nodes[node].slots.all.size / 2) + 1;
   }
 
-  // Returns the masters that count towards this node's quorum for `about`, including the node
-  // itself if it qualifies.
+  // Returns the masters that count towards this node's quorum for marking `about` as FAIL. This can
+  // include the node itself.
   reportersOf(node, about) {
     const { reports, health } = this.peer({ node, about });
     const isVoter = this.nodes[node].slots.all.has(node);

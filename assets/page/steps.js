@@ -15,8 +15,8 @@ const COLUMNS = (() => {
   return masters.map((master) => [master, ...MEMBERS.filter((node) => masterOf(node) === master)]);
 })();
 
-// Returns the node that owns a column's slots. If several claim slots, the highest config epoch
-// wins.
+// Returns the node that owns a column's slots. If several nodes claim slots, the node with the
+// highest config epoch wins.
 function slotOwner(state, column) {
   const claim = column.filter((node) => state.isMaster(node) && state.ownSlots(node).length);
   const epoch = (node) => state.own(node).epoch;
@@ -46,7 +46,7 @@ function isStepEvent(state, event, next) {
   if (event.found) return false;
   switch (event.is) {
     case "reported": {
-      // Reports about a responsive peer have no effect, so only show the one that completes the
+      // Reports about a responsive peer have no effect, so only show the report that completes the
       // quorum.
       const { health } = state.peer(event);
       const isLast = state.reportersOf(event.node, event.about).length + 1 === state.needed(event.node);
@@ -89,8 +89,8 @@ function joins(step, event) {
   const [first] = step.events;
   const isNow = step.at === event.at;
   const isSame = step.is === event.is;
-  // After a start or promotion, the node saves nodes.conf first, so the consequences come slightly
-  // later.
+  // After a start or promotion, the node saves nodes.conf first, so the resulting events occur
+  // slightly later.
   const isSoon = isNow || (["up", "promoted"].includes(step.is) && event.at - step.at < 50_000);
   const consequences = step.is === "up" ? ["slots"] : ["role", "slots"];
   const isConsequence = event.is === "state" ? coversStateChange(step, event) : consequences.includes(event.is);
@@ -112,7 +112,7 @@ function joins(step, event) {
     case "slots":
       return event.node === first.node;
     case "suspect":
-      // Limit each step to one window so that the user can watch PFAIL spread.
+      // Limit each step to `MERGE_WINDOW` so that the user can watch PFAIL spread.
       if (CLUSTER.length > UNGROUPED_MAX) return event.at - first.at <= MERGE_WINDOW;
       return CLUSTER.length > SUSPECTS_MAX && event.about === first.about;
     case "vote":
@@ -124,8 +124,8 @@ function joins(step, event) {
   }
 }
 
-// In a large cluster, events that clear a flag form one step even if other events come in between.
-// Removes and returns the earlier step so that it can be merged with this event, or returns null.
+// Removes and returns the earlier step that this event should be merged into, or returns null. In a
+// large cluster, events that clear a flag form a single step even if other events occur in between.
 function takeEarlier(steps, event) {
   if (CLUSTER.length <= UNGROUPED_MAX || !["cleared", "relieved"].includes(event.is)) return null;
   const index = steps.findLastIndex(({ is }) => is === event.is);
@@ -133,8 +133,8 @@ function takeEarlier(steps, event) {
   return steps.splice(index, 1)[0];
 }
 
-// Returns the status shown in a node's lane: either that it is down, or the most severe flag in its
-// view.
+// Returns the status shown in a node's lane. For a running node, this is the most severe flag that
+// it has set on any peer.
 function laneStatus(state, node) {
   const nodeState = state.nodes[node];
   if (!nodeState.up) return { is: "gone", text: downLabel(nodeState.how) };
@@ -145,7 +145,8 @@ function laneStatus(state, node) {
   return { is: worst, text: `${sign} ${of(worst).map(nameOf).join(" ")}`.trim() };
 }
 
-// Returns true if an event can affect availability. Changes to a node's view of its peers cannot.
+// Returns true if an event can affect availability. Events that only change a node's view of its
+// peers do not affect it.
 function changesService({ is, node, about, from, to }) {
   if (is === "slots") return node === from || node === to;
   return ["up", "down", "state"].includes(is) || (["role", "epoch"].includes(is) && node === about);

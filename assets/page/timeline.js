@@ -1,12 +1,13 @@
-// The timeline: one lane per node showing its failure flags, arrows for messages, lanes for client
-// availability, and labelled milestones.
+// Draws the timeline. It has one lane per node that shows the node's failure flags, and further
+// lanes that show client availability. Messages are drawn as arrows, and milestones are labelled.
 
 const TIMELINE = part("lanes");
 const rem = () => parseFloat(getComputedStyle(document.documentElement).fontSize);
 const positionAt = ({ at, count }) => positionOfCount(INDEX, at, count);
 const pointAt = (at) => ({ at, count: countAt(at) });
 
-// One lane per workload, with its outages and the periods in which lost writes were acknowledged.
+// One lane per workload. Each lane shows the workload's outages and the periods in which it had
+// writes acknowledged that were later lost.
 const WORKLOAD_LANES = RUN.workloads.map(({ name, outages, lost }) => {
   const change = (at, is) => ({ ...pointAt(Math.max(at, RUN.zero)), is, text: is === "served" ? "" : "outage" });
   const changes = outages.flatMap(([from, to]) => [change(from, "no reply"), change(to, "served")]);
@@ -52,7 +53,7 @@ const laneTop = (node) => layout.top + MEMBERS.indexOf(node) * layout.lane;
 // The font size for workload lanes, in rem.
 const SMALL = 0.75;
 
-// Returns a text element in an array, or an empty array if the text does not fit.
+// Returns an array with a single text element, or an empty array if the text does not fit.
 function label(text, { x, y, space, size = layout.isNarrow || IS_SIDE_BY_SIDE ? SMALL : 1.05, ...attributes }) {
   const fits = text.length * 0.56 * size * layout.unit < space;
   return fits ? [svgElement("text", { x, y, "font-size": `${size}rem`, ...attributes }, text)] : [];
@@ -91,8 +92,8 @@ function bars(history, top, height, { withText = true, size } = {}) {
 // The shapes that mark lost writes.
 let lostShapes = [];
 
-// Finds the event that lost a batch of writes. The batch is not marked as lost until playback
-// reaches that event.
+// Finds the event that caused a batch of writes to be lost. The batch is not marked as lost until
+// playback reaches that event.
 const lossOf = (last, writes) => {
   const losses = EVENTS.filter(({ is, at }) => is === "lost" && at >= last);
   return losses.find((event) => event.writes === writes) ?? losses[0];
@@ -171,8 +172,8 @@ function messagesOf(event) {
   }
 }
 
-// Draws messages as arrows between lanes. Delayed messages are slanted, and undelivered ones end in
-// a cross.
+// Draws messages as arrows between lanes. The arrow is slanted if the message was delayed, and ends
+// in a cross if the message was not delivered.
 function drawMessageArrows() {
   if (CLUSTER.length > UNGROUPED_MAX) return [];
   return STEPS.flatMap((step) =>
@@ -200,8 +201,8 @@ function drawMessageArrow({ is, at, sent }, { from, to, isLost }) {
 // The maximum number of rows for milestone labels.
 const ROWS_MAX = IS_SIDE_BY_SIDE ? 2 : 3;
 
-// Assigns milestone labels to rows, counted from the bottom. A line runs down from each label, so
-// an earlier label that overlaps a later one is placed above it. Labels that do not fit are
+// Assigns milestone labels to rows, which are numbered from the bottom. A line runs down from each
+// label, so if two labels overlap, the earlier label is placed on top. Labels that do not fit are
 // dropped.
 function stackNames(milestones, size) {
   const { unit } = layout;
@@ -210,7 +211,7 @@ function stackNames(milestones, size) {
   let isComplete = true;
   const widthOf = ({ text }) => text.length * 0.56 * size * unit + 8;
   const placed = milestones.map((milestone) => ({ ...milestone, x: across(positionAt(milestone)) }));
-  // Skip a label that repeats the one right next to it.
+  // Skip a label if it is identical to the label right next to it.
   const isDistinct = (milestone, at) =>
     milestone.text !== placed[at - 1]?.text || milestone.x - placed[at - 1].x > widthOf(milestone);
   for (const milestone of placed.filter(isDistinct).toReversed()) {
@@ -317,8 +318,8 @@ function drawTimeline(marked) {
   drawNames(shown, size);
 }
 
-// Moves the cursor and hides everything beyond `seen`, the furthest position reached. Both are
-// overlays, so the lanes are not repainted on every frame.
+// Moves the cursor and hides everything beyond `seen`, the furthest position reached so far. The
+// cursor and the mask are overlays, so the lanes do not need to be repainted on every frame.
 function drawNow(position, seen) {
   const [x, edge] = [position, seen < 1 ? seen : 2].map((position) => `translateX(${across(position)}px)`);
   part("present").style.transform = x;

@@ -1,6 +1,6 @@
 // Formatting and DOM helpers that do not depend on a particular run.
 
-// Longer lists of nodes are replaced by a count.
+// The maximum number of nodes to list by name. Longer lists are replaced by a count.
 const NAMED_MAX = 4;
 
 const plural = (count, single, several) => (count === 1 ? single : several);

@@ -1,5 +1,5 @@
-// The challenge panel. The engine supplies the cluster, seed, workloads and goal of each challenge,
-// and takes only the player's steps from this page.
+// The challenge panel. The engine supplies the cluster, seed, workloads and goal of each challenge.
+// This page only supplies the player's steps.
 
 // The current challenge, or null if none is open.
 let challenge = null;
@@ -21,7 +21,7 @@ const errorText = ({ line, message, label, hint }) =>
 async function showChallengePicker() {
   const { challenges } = await ENGINE.ask({ ask: "challenges" });
   const choice = element("select", { "aria-label": "Challenge" }, ...challenges.map(({ name, line }, at) => element("option", { value: name }, `${at + 1}. ${line}`)));
-  // Preselect the second challenge, which is more intriguing than the introductory one.
+  // Preselect the second challenge, because it is more interesting than the introductory one.
   choice.selectedIndex = 1;
   document.querySelector("main").before(CHALLENGE);
   CHALLENGE.className = "";

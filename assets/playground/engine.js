@@ -1,14 +1,14 @@
 // The client for the WebAssembly engine, which handles JSON requests. The engine runs in a worker
 // to keep the page responsive, and falls back to the main thread if workers are unavailable.
 
-// The request timeout. A 200-node cluster takes a few seconds, and several times longer on a slow
-// machine.
+// The request timeout. Simulating a 200-node cluster takes a few seconds, and several times longer
+// on a slow machine.
 const TIMEOUT_MS = 30_000;
 // The delay before the busy indicator appears.
 const BUSY_DELAY_MS = 1_500;
 
-// Instantiates the module and returns a function from a request to its JSON reply. The source of
-// this function is copied into the worker, so it must not refer to anything outside itself.
+// Instantiates the module and returns a function that takes a request and returns the JSON reply.
+// The source of `engineOf` is copied into the worker, so it must not refer to any outer variables.
 async function engineOf(module) {
   const { exports } = await WebAssembly.instantiate(module, {});
   const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
@@ -125,7 +125,8 @@ async function loadModule() {
   return WebAssembly.compile(isCompressed ? await gunzip(bytes).arrayBuffer() : bytes);
 }
 
-// Prefer the native decoder (available since 2025). The fallback takes about 300 ms for the module.
+// Prefer the native decoder (available since 2025). The fallback takes about 300 ms to decode the
+// WebAssembly module.
 const unbase64 = (text) =>
   Uint8Array.fromBase64?.(text) ?? Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
 

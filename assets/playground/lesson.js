@@ -1,7 +1,7 @@
 // The lesson panel. Each lesson consists of a prediction, an experiment, an explanation and a final
 // check.
 
-// The number of runs behind each statistic. They are computed in batches.
+// The number of runs used to compute each statistic. The runs are executed in batches.
 const RUNS = 1000;
 const BATCH_SIZE = 25;
 

@@ -3,7 +3,8 @@
 let ENGINE;
 
 // `run` executes the scenario and displays the result. If the scenario is invalid, the previous
-// result stays visible. This counter lets it discard replies that a newer request has superseded.
+// result stays visible. This counter is used to discard the reply to a request that has been
+// superseded.
 let runCount = 0;
 async function run() {
   const number = ++runCount;
@@ -92,7 +93,8 @@ async function start() {
   await opening;
 }
 
-// The URL fragments that this version understands: none, a scenario or a challenge.
+// Matches the URL fragments that this version supports: an empty fragment, a scenario or a
+// challenge.
 const KNOWN_HASH = /^$|^#(s|challenge)=/;
 
 async function openWanted(first) {

@@ -1,7 +1,8 @@
 // The terminal. Each command is added to the scenario as a step, and its output is read from the
 // result of the run.
 
-// Each command advances the clock by one second, so repeating a command shows the cluster changing.
+// Each command advances the clock by one second, so that repeating a command shows how the cluster
+// changes over time.
 const SECONDS = 1;
 // The command history for the arrow keys, and the current position in it.
 const COMMAND_HISTORY = [];
@@ -21,7 +22,7 @@ const printedLines = (text) =>
     ),
   );
 
-// A key for the displayed output, used to skip redundant redraws.
+// A cache key for the displayed output, used to skip redundant redraws.
 let shown = "";
 
 function drawTerminal() {

@@ -89,8 +89,8 @@ function drawClock() {
   $("live").setAttribute("aria-pressed", isPressed);
 }
 
-// Heartbeats are fetched in windows of this many microseconds. They are skipped for large clusters,
-// which have no rings.
+// Heartbeats are fetched in windows of this many microseconds. They are not fetched for large
+// clusters, because the viewer does not display them there.
 const HEARTBEAT_WINDOW = 10_000_000;
 const HEARTBEAT_NODES_MAX = 12;
 let heartbeats = null;

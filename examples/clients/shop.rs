@@ -17,7 +17,8 @@ fn writes_go_on_after_a_failover() -> RedisResult<()> {
     let () = cluster.set("cart:2", "apples")?;
     sim("kill 7002 for 30s")?; // the master that owns the key
     sim("wait until 7005 sees 7005 master within 20s")?;
-    // redis-rs only finds the new master once the old one is back as a replica and redirects it.
+    // redis-rs only discovers the new master once the old master has come back as a replica and
+    // sends a redirect.
     sim("wait until 7002 sees 7002 replica within 60s")?;
     assert_eq!(cluster.get::<_, String>("cart:2")?, "apples");
     Ok(())

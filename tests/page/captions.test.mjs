@@ -15,8 +15,8 @@ const { SIM } = process.env;
 const directory = mkdtempSync(join(tmpdir(), "sim-truth-"));
 after(() => rmSync(directory, { recursive: true }));
 
-// For each fact: the caption pattern, the corresponding action in `sim timeline`, and the log line
-// if there always is one.
+// Each fact has a pattern that matches its caption and the corresponding action in `sim timeline`.
+// If the fact is always logged, it also has a pattern for the log line.
 const FACTS = {
   "is the new master": { pattern: /^(\S+) is the new master of/, does: "wins" },
   "requests votes": { pattern: /^(\S+) requests votes from the masters/, does: "asks", logs: /Starting a failover election for epoch/ },
@@ -93,7 +93,7 @@ function compare(scenario, { steps, logs }, actions) {
 
 test("captions agree with the logs and the timeline in all scenarios", async (t) => {
   const page = await browser.newPage();
-  // One has 24 hours of partitions, which take minutes.
+  // Skip the scenario that simulates 24 hours of partitions, because it takes several minutes.
   const names = (await sim("examples")).match(/^@\S+/gm).filter((name) => name !== "@antirez_partitions");
   let facts = 0;
   for (const name of names) {

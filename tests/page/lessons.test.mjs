@@ -5,9 +5,10 @@ import { test } from "node:test";
 
 import { cluster, open, perform } from "./browser.mjs";
 
-// For each lesson, `does` lists the actions in its task, and `printed` and `says` match the
-// expected terminal output and viewer text. A command with `until` is repeated until its output
-// matches. `goal` lists the actions that reach the lesson's goal.
+// The test data for each lesson. `does` lists the actions in the lesson's task. `printed` matches
+// the expected terminal output, and `says` matches the expected text in the viewer. A command with
+// `until` is repeated until its output matches. `goal` lists the actions that reach the lesson's
+// goal.
 const FIVE = "+5 s";
 const LESSONS = [
   { does: ["Kill 7000", { type: "7003> get b", until: /"hello"/ }], goal: ["Start over", "Kill 7003"] },

@@ -43,12 +43,12 @@ impl Node {
     async fn ping(&mut self) {
         let to = self.next;
         self.next = (to + 1) % self.neighbours.len();
-        // Neighbours come in right/left pairs, so flipping the low bit gives this node's index at
-        // the receiver.
+        // Neighbours are stored in right/left pairs, so flipping the low bit gives this node's
+        // index in the receiver's list of neighbours.
         self.neighbours[to].send(Message::Ping(to ^ 1)).await;
     }
 
-    /// Schedules the delivery of a message after the latency.
+    /// Schedules a message to be delivered after `LATENCY`.
     fn sent(&mut self, message: Message, cx: &Context<Self>) {
         cx.schedule_event(LATENCY, schedulable!(Self::arrived), message)
             .expect("the deadline is in the future");

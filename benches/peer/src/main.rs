@@ -1,9 +1,10 @@
 //! Compares sim with NeXosim, a general-purpose discrete-event simulator, in one process and on one
 //! thread.
 //!
-//! sim runs the full protocol of an idle cluster: crons, gossip, failure detection and replication.
-//! The NeXosim nodes only exchange pings and pongs with the same latency, first at the cluster's
-//! message rate and then at one ping per node every 100 ms.
+//! sim runs the full protocol of an idle cluster: cron jobs, gossip, failure detection and
+//! replication. The NeXosim nodes only exchange pings and pongs, with the same latency. They are
+//! measured twice: once at the cluster's message rate, and once with each node sending a ping every
+//! 100 ms.
 //!
 //! `cargo run --release --manifest-path benches/peer/Cargo.toml`
 

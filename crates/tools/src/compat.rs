@@ -1,4 +1,4 @@
-//! The released names of methods that have been renamed. Nothing in the workspace calls them.
+//! Aliases for methods that were renamed after a release. Nothing in the workspace calls them.
 
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Rejected;

@@ -5,7 +5,8 @@
 //! `redis_cluster_sim::playground`. A panic aborts the module, and its message is then available
 //! from [`complaint`].
 //!
-//! The only use of `unsafe` is `no_mangle`, which requires the exported names to be unique.
+//! The only use of `unsafe` is the `no_mangle` attribute, which is sound as long as the exported
+//! names are unique.
 
 use std::cell::RefCell;
 use std::panic;

@@ -1,4 +1,4 @@
-//! Finds layouts that would not survive the next failure, and stale nodes.
+//! Finds stale nodes, and cluster layouts that would not survive the next failure.
 
 use std::net::IpAddr;
 
@@ -7,7 +7,7 @@ use sim_scenario::listing::ListedNode;
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 
-/// The minimum number of masters that keeps a quorum after losing one.
+/// The minimum number of masters needed to keep a quorum when one master fails.
 pub(super) const MIN_MASTERS: usize = 3;
 
 impl Diagnosis {
@@ -20,7 +20,7 @@ impl Diagnosis {
         let ids =
             |nodes: Vec<&ListedNode>| nodes.iter().map(|node| node.id).collect::<Vec<NodeId>>();
         let bare = self.shards().filter(|master| self.replicas(master.id).next().is_none());
-        // Replicas of a lost shard are already reported together with their master.
+        // If a whole shard is down, its replicas are already reported together with their master.
         let is_named = |node: &ListedNode| {
             let master = node.master().and_then(|master| self.node(master));
             master.is_some_and(|master| {

@@ -1,8 +1,8 @@
-//! Finds problems in the listings of an existing cluster, and suggests fixes.
+//! Finds problems in the node listings of an existing cluster, and suggests fixes.
 //!
-//! [`Diagnosis::read`] parses the listings of one or more nodes, and [`Diagnosis::findings`]
-//! returns the problems, most severe first. Every remedy is tested before it is suggested: a
-//! simulated cluster is given the same problem, and the suggested commands must resolve it.
+//! [`Diagnosis::read`] parses the listings from one or more nodes, and [`Diagnosis::findings`]
+//! returns the problems, most severe first. Every remedy is tested before it is suggested. The
+//! problem is reproduced in a simulated cluster, and the suggested commands must resolve it there.
 //!
 //! The addresses in a listing are never contacted.
 
@@ -26,7 +26,7 @@ use sim_store::id::NodeId;
 use sim_store::rules::Version;
 use sim_store::slot::{Slot, SlotSet};
 
-/// The listings of a cluster, and the combined view derived from them.
+/// The node listings collected from a cluster, and the combined view derived from them.
 #[derive(Debug)]
 pub struct Diagnosis {
     survey: ClusterSurvey,
@@ -39,7 +39,7 @@ pub struct Diagnosis {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     pub trouble: Problem,
-    /// The remedy, or `None` if none of those tested resolved the problem.
+    /// The remedy, or `None` if no tested remedy resolved the problem.
     pub remedy: Option<Remedy>,
     /// The error that prevented a remedy from being tested.
     pub error: Option<RemedyError>,
@@ -48,7 +48,8 @@ pub struct Finding {
 /// A problem in a cluster. The variants are ordered from most to least severe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Problem {
-    /// So many masters are down that the rest cannot form a quorum to elect replicas.
+    /// So many masters are down that the remaining masters cannot form the quorum needed for a
+    /// failover.
     NoMajority {
         down: Vec<NodeId>,
         /// The number of masters that own slots.
@@ -70,7 +71,7 @@ pub enum Problem {
         /// The peers flagged as PFAIL.
         suspects: Vec<NodeId>,
     },
-    /// A node flags peers as PFAIL that another listing shows to be up.
+    /// A node flags peers as PFAIL, but another listing shows that those peers are up.
     CutLink {
         /// The queried node, if its listing has a `myself` entry.
         asked: Option<NodeId>,
@@ -82,17 +83,17 @@ pub enum Problem {
         /// Each claimed owner, with the nodes that list it as the owner.
         claims: Vec<(NodeId, Vec<String>)>,
     },
-    /// A node is missing peers that the rest of the cluster knows.
+    /// A node does not know about some peers that are known to the rest of the cluster.
     Stranger {
         asked: Option<NodeId>,
-        /// The peers missing from its listing.
+        /// The peers that are missing from the node's listing.
         unknown: Vec<NodeId>,
     },
     /// Slots are still in the migrating or importing state.
     OpenSlots(Vec<OpenSlotMove>),
     /// All nodes are on one host.
     OneHost(IpAddr),
-    /// Only one or two masters own slots, so losing one of them loses the quorum.
+    /// Only one or two masters own slots, so the cluster loses its quorum if one of them fails.
     FewMasters(Vec<NodeId>),
     /// At least half of the masters that own slots are on one host.
     MastersOnOneHost {
@@ -138,7 +139,7 @@ pub struct Remedy {
 pub enum RemedyKind {
     /// Do nothing; the problem resolves itself.
     Wait,
-    /// Get another node's listing before deciding.
+    /// Collect the listing from another node before taking any action.
     Ask,
     /// Restart the stopped processes.
     Start,
@@ -171,8 +172,8 @@ pub enum RemedyKind {
 }
 
 impl Diagnosis {
-    /// Parses listings. Each text comes with its byte offset in the combined source, for
-    /// diagnostics.
+    /// Parses node listings. Each text is paired with its byte offset in the combined source, which
+    /// is used in diagnostics.
     ///
     /// # Errors
     /// Returns an error if a text is not a listing, or if the listings describe different clusters.
@@ -209,13 +210,14 @@ impl Diagnosis {
         self.views.len()
     }
 
-    /// Returns true if none of the listings is in a format that shows failed nodes.
+    /// Returns true if all listings are in formats that do not show failed nodes.
     #[must_use]
     pub fn is_blind_to_failures(&self) -> bool {
         !self.views.is_empty() && self.views.iter().all(NodeListing::hides_failures)
     }
 
-    /// Returns true if a master that appears to have no replica might have one that is down.
+    /// Returns true if a master that appears to have no replica might actually have a replica that
+    /// is down.
     #[must_use]
     pub fn may_hide_replicas(&self) -> bool {
         // `redis-cli --cluster check` does not report the roles of the nodes that it could not
@@ -238,7 +240,8 @@ impl Diagnosis {
         self.with_remedies(self.troubles())
     }
 
-    /// Returns only the problems that make slots unavailable now, with their tested remedies.
+    /// Returns only the problems that currently make slots unavailable, along with their tested
+    /// remedies.
     #[must_use]
     pub fn outages(&self) -> Vec<Finding> {
         self.with_remedies(self.service())
@@ -274,7 +277,7 @@ impl Diagnosis {
         self.cluster().nodes.iter().filter(move |node| node.master() == Some(master))
     }
 
-    /// Returns the given masters followed by those of their replicas that are down.
+    /// Returns the given masters, followed by any of their replicas that are down.
     #[must_use]
     pub fn with_dead_replicas(&self, masters: &[NodeId]) -> Vec<NodeId> {
         let replicas = masters.iter().flat_map(|master| self.replicas(*master));

@@ -1,4 +1,4 @@
-//! Remedies for slots that have no owner, or a different owner in different listings.
+//! Remedies for slots that have no owner, or whose owner differs between listings.
 
 use crate::diagnosis::trial::{MINUTE, Tested, wait_or};
 use crate::diagnosis::{Diagnosis, RemedyKind};
@@ -20,11 +20,11 @@ fn with_slots(node: &ListedNode, subcommand: &str, slots: &SlotSet) -> RedisCli 
 }
 
 impl Diagnosis {
-    /// Tests how to make all nodes agree on a slot owner.
+    /// Tests a remedy that makes all nodes agree on the owner of a slot.
     ///
-    /// Gossip normally converges on the owner with the greatest config epoch. It never does if a
-    /// node assigns the slots to a master that has a greater epoch but does not claim them; the
-    /// real owner then has to bump its epoch.
+    /// Gossip normally converges on the owner with the greatest config epoch. However, it never
+    /// converges if a node assigns the slots to a master that has a greater epoch but does not
+    /// claim those slots. In that case, the real owner has to bump its epoch.
     pub(super) fn agree(&self, slots: &SlotSet) -> Tested {
         let slot = slots.iter().next()?;
         let owns_slot = |node: &&ListedNode| node.slots().is_some_and(|slots| slots.contains(slot));
@@ -32,8 +32,8 @@ impl Diagnosis {
         wait_or(self.test_wrong_owner(slot, owner, false), self.test_wrong_owner(slot, owner, true))
     }
 
-    /// Simulates a node that assigns a slot to the wrong master. If that master has a greater
-    /// epoch, the remedy is for the real owner to bump its own.
+    /// Simulates a node that assigns a slot to the wrong master. If that master has a greater epoch
+    /// than the real owner, the remedy is to bump the real owner's epoch.
     fn test_wrong_owner(&self, slot: Slot, owner: &ListedNode, is_greater: bool) -> Tested {
         let others = || self.shards().filter(|node| node.id != owner.id);
         let wrong_owner = match is_greater {
@@ -67,7 +67,8 @@ impl Diagnosis {
         let owned = |node: &&ListedNode| node.slots().map_or(0, SlotSet::len);
         let master = self.shards().filter(|node| node.is_up).min_by_key(owned)?;
         self.test(RemedyKind::AddSlots, &self.healthy(), &|trial| {
-            // Remove the slots from their owner first, or it would announce them again.
+            // Remove the slots from their owner first. Otherwise, the owner would announce them
+            // again.
             let others = self.cluster().nodes.iter().filter(|node| node.slots().is_none());
             for node in self.shards().chain(others) {
                 trial.script.push(with_slots(node, "delslots", slots));

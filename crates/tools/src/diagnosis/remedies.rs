@@ -16,7 +16,7 @@ use sim_store::rules::majority;
 
 /// The number of seconds to wait for the CLUSTER FORGET blacklist to expire.
 const BLACKLIST_SECS: u64 = 61;
-/// The number of seconds to wait for gossip to spread a new node.
+/// The number of seconds to wait for all nodes to learn about a new node through gossip.
 const GOSSIP_SECS: u64 = 5;
 /// The placeholder address of a server that the operator has yet to add.
 const NEWCOMER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(198, 19, 255, 1)), 6_379);
@@ -58,8 +58,8 @@ impl Diagnosis {
         }
     }
 
-    /// Returns a copy of the cluster in which `down` are down and every other slot owner is up.
-    /// This isolates one problem from the others.
+    /// Returns a copy of the cluster in which the nodes in `down` are down and every other slot
+    /// owner is up. This allows one problem to be tested in isolation.
     fn with_down(&self, down: &[NodeId]) -> ListedCluster {
         let mut cluster = self.cluster().clone();
         for node in &mut cluster.nodes {
@@ -80,7 +80,7 @@ impl Diagnosis {
     pub(super) fn printed(&self, command: &str) -> String {
         let mut command = command.replace(&NEWCOMER.ip().to_string(), "NEW-HOST");
         let mut named: Vec<&ListedNode> = self.cluster().nodes.iter().collect();
-        // Replace longer addresses first, since a shorter one may be a prefix of them.
+        // Replace longer addresses first, since a short address may be a prefix of a longer one.
         named.sort_by_key(|node| std::cmp::Reverse(node.address.ip().to_string().len()));
         for node in named {
             let label = self.name(node.id);
@@ -99,7 +99,7 @@ impl Diagnosis {
         self.node(id).filter(|node| node.is_up)
     }
 
-    /// Returns the replica to promote, preferring one with automatic failover enabled.
+    /// Returns the replica to promote. Replicas with automatic failover enabled are preferred.
     fn replica_to_promote(&self, master: NodeId) -> Option<&ListedNode> {
         self.replicas(master).filter(|node| node.is_up).min_by_key(|node| node.never_takes_over)
     }
@@ -126,8 +126,8 @@ impl Diagnosis {
             .collect()
     }
 
-    /// Enables automatic failover. If a quorum would remain, the test also kills one master to
-    /// check that it works.
+    /// Tests enabling automatic failover. If the cluster would keep its quorum, the test also kills
+    /// one master to check that failover works.
     fn allow_failover(&self, masters: &[NodeId]) -> Tested {
         self.test(RemedyKind::Allow, &self.healthy(), &|trial| {
             for replica in self.addresses(&self.held_back(masters)) {
@@ -161,8 +161,8 @@ impl Diagnosis {
         })
     }
 
-    /// Suggests getting the listing of another node, preferably a master that is not itself
-    /// suspected.
+    /// Suggests collecting the listing from another node, preferably from a master that is not
+    /// flagged as PFAIL.
     fn ask_another(&self, queried: Option<NodeId>, suspects: &[NodeId]) -> Tested {
         let others =
             self.cluster().nodes.iter().filter(|node| node.is_up && Some(node.id) != queried);
@@ -187,8 +187,8 @@ impl Diagnosis {
             self.cluster().nodes.iter().partition(|node| unknown.contains(&node.id));
         let other = far_side.first()?;
         self.test(RemedyKind::Meet, &self.healthy(), &|trial| {
-            // A replica cannot forget its master, so this only reproduces splits that keep each
-            // shard together.
+            // A replica cannot forget its master, so this can only reproduce a split if each shard
+            // is entirely on one side.
             for (side, forgotten) in [(&near_side, &far_side), (&far_side, &near_side)] {
                 for node in side {
                     for ListedNode { id, .. } in forgotten {
@@ -239,8 +239,8 @@ impl Diagnosis {
         })
     }
 
-    /// Tests manual failovers that move enough masters off a host for a quorum to survive the loss
-    /// of any host.
+    /// Tests using manual failovers to move masters off a host, so that the cluster keeps its
+    /// quorum if any single host fails.
     fn spread(&self, host: IpAddr, of: usize) -> Tested {
         let replicas = spread::promotions(self, of - majority(of))?;
         let addresses = self.cluster().nodes.iter().map(|node| node.address);
@@ -255,7 +255,8 @@ impl Diagnosis {
         })
     }
 
-    /// Tests giving slots to empty masters, or to a new server if there are too few.
+    /// Tests assigning slots to empty masters, or to a new server if there are not enough empty
+    /// masters.
     fn more_masters(&self, masters: &[NodeId]) -> Tested {
         let entry_node = self.node(*masters.first()?)?.address;
         let idle = self
@@ -288,7 +289,7 @@ impl Diagnosis {
         self.test_with(Some(NEWCOMER), RemedyKind::AddMaster, &self.healthy(), &write).transpose()
     }
 
-    /// Tests assigning empty masters and spare replicas to the masters that have no replica.
+    /// Tests using empty masters and spare replicas as replicas for the masters that have none.
     fn give_replicas(&self, bare: &[NodeId]) -> Tested {
         let is_idle = |node: &&ListedNode| match &node.role {
             ListedRole::Master(slots) => slots.is_empty() && self.replicas(node.id).count() == 0,
@@ -313,8 +314,8 @@ impl Diagnosis {
         self.replicate(&pairs)
     }
 
-    /// Tests restarting masters that are down and own no slots. They were replaced in a failover,
-    /// and will rejoin as replicas.
+    /// Tests restarting masters that are down and own no slots. These masters were replaced in a
+    /// failover, so they will rejoin as replicas.
     fn restart_old_masters(&self, bare: &[NodeId]) -> Tested {
         let mut cluster = self.healthy();
         let mut start = Vec::new();
@@ -356,8 +357,8 @@ impl Diagnosis {
         self.test_with(Some(NEWCOMER), RemedyKind::AddNode, &self.healthy(), &write).transpose()
     }
 
-    /// Tests swapping a replica on the master's own host with another master's replica on a
-    /// different host.
+    /// Tests swapping two replicas: one that shares a host with its master, and one that belongs to
+    /// another master and runs on a different host.
     fn swap_replicas(&self, master: NodeId) -> Tested {
         let master = self.node(master)?;
         let own = self.replicas(master.id).find(|node| node.is_up)?;

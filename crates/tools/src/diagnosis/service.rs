@@ -6,10 +6,10 @@ use sim_store::id::NodeId;
 use sim_store::rules::majority;
 
 impl Diagnosis {
-    /// Returns the problems that make slots unavailable now.
+    /// Returns the problems that currently make slots unavailable.
     pub(super) fn service(&self) -> Vec<Problem> {
-        // A master that redis-cli could not reach is down. For the others, the queried node only
-        // lost the address.
+        // If redis-cli could not reach a master, that master is down. In all other cases, the
+        // queried node has merely lost the master's address.
         let missing = &self.survey.missing;
         let is_missing = |id: &NodeId| missing.iter().any(|(known, _)| known == id);
         let lost = self.survey.lost.iter().filter(|id| !is_missing(id));
@@ -46,8 +46,8 @@ impl Diagnosis {
         troubles
     }
 
-    /// Finds migrating and importing slots. Each node lists only its own, so the listings are
-    /// combined.
+    /// Finds migrating and importing slots. Each node lists only its own open slots, so all
+    /// listings are combined.
     pub(super) fn open_slots(&self) -> Vec<Problem> {
         let mut moves: Vec<OpenSlotMove> = Vec::new();
         for entry in self.views.iter().flat_map(|view| &view.entries) {

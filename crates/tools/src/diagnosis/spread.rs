@@ -7,15 +7,15 @@ use std::net::IpAddr;
 use crate::diagnosis::Diagnosis;
 use sim_scenario::listing::ListedNode;
 
-/// The candidates for each shard's master, and the one currently chosen.
+/// The nodes that could become the master of each shard, and the current choice for each shard.
 struct MasterPlacement<'p> {
     candidates: Vec<Vec<&'p ListedNode>>,
     chosen: Vec<Option<usize>>,
     max_per_host: usize,
 }
 
-/// Returns the replicas to promote so that each host has at most `max_per_host` masters, moving as few as
-/// possible. Returns `None` if that is impossible or already the case.
+/// Returns the replicas to promote so that each host has at most `max_per_host` masters, using as
+/// few failovers as possible. Returns `None` if the limit cannot be met or is already met.
 pub(super) fn promotions(diagnosis: &Diagnosis, max_per_host: usize) -> Option<Vec<&ListedNode>> {
     let candidates: Vec<Vec<&ListedNode>> = diagnosis
         .shards()

@@ -22,7 +22,7 @@ const SEEDS: u64 = 3;
 
 pub(super) const MINUTE: Span = Span::secs(60);
 
-/// The error returned when the scenario that tests a remedy is invalid, so its effect is unknown.
+/// The error returned when a remedy cannot be tested because its test scenario is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {}", .0.message, .0.label)]
 pub struct RemedyError(pub Diagnostic);
@@ -44,8 +44,8 @@ pub(super) struct RemedyTrial {
 }
 
 impl RemedyTrial {
-    /// Returns the node at an address. An unknown address yields a node number that fails
-    /// validation.
+    /// Returns the node at an address. If the address is unknown, returns an invalid node number,
+    /// which makes the scenario fail validation.
     pub(super) fn node(&self, address: SocketAddr) -> NodeNo {
         self.script.plan.roster.at(address).unwrap_or(NodeNo(u32::MAX))
     }
@@ -147,7 +147,7 @@ impl Diagnosis {
     }
 }
 
-/// Returns the first remedy that works, or else the first error.
+/// Returns the first remedy that works. If neither works, returns the first error.
 pub(super) fn either(first: Tested, second: impl FnOnce() -> Tested) -> Tested {
     match first {
         Some(Err(_)) => second().filter(Result::is_ok).or(first),
@@ -155,8 +155,8 @@ pub(super) fn either(first: Tested, second: impl FnOnce() -> Tested) -> Tested {
     }
 }
 
-/// Combines the result of waiting with that of a remedy. If waiting is enough, the remedy's
-/// commands are kept as a fallback.
+/// Combines the result of simply waiting with the result of an active remedy. If waiting is enough,
+/// the remedy's commands are kept as a fallback.
 pub(super) fn wait_or(by_itself: Tested, fallback: Tested) -> Tested {
     match (by_itself, fallback) {
         (Some(Ok(wait)), Some(Ok(Remedy { commands, .. }))) => {

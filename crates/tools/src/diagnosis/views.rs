@@ -8,7 +8,8 @@ use sim_store::id::NodeId;
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
 impl Diagnosis {
-    /// Finds nodes that are missing peers, and slots whose owner differs between listings.
+    /// Finds nodes that do not know all of their peers, and slots whose owner differs between
+    /// listings.
     pub(super) fn disagreements(&self) -> Vec<Problem> {
         let known: Vec<BTreeSet<NodeId>> = self
             .views
@@ -54,7 +55,7 @@ impl Diagnosis {
         troubles
     }
 
-    /// Returns true if any listing shows the node as healthy, including its own.
+    /// Returns true if any listing, including the node's own, shows the node as healthy.
     fn is_reached(&self, id: NodeId) -> bool {
         let mut entries = self.views.iter().flat_map(|view| &view.entries);
         entries.any(|entry| entry.id == id && !entry.flags.failing() && !entry.flags.is_transient())

@@ -38,9 +38,10 @@ pub type Hit = (Signature, u64);
 pub struct ShrinkCache {
     /// The shrunk test cases. `None` means that the violation could not be reproduced.
     pub shrunk: BTreeMap<Hit, Option<Shrunk>>,
-    /// The rule change that appears to fix each triaged violation, if there is one.
+    /// For each triaged violation, the rule change that appears to fix it, if any.
     pub likely: BTreeMap<Hit, Option<RuleChange>>,
-    /// Whether each triaged violation disappears with the fixes for earlier findings.
+    /// For each triaged violation, whether it disappears when the fixes for earlier findings are
+    /// applied.
     pub explained: BTreeMap<Hit, bool>,
     /// The findings so far, each with the other violations that share its cause.
     pub found: Vec<(Hit, Vec<Signature>)>,
@@ -52,8 +53,8 @@ impl ShrinkCache {
         ShrinkCache::default()
     }
 
-    /// Discards the results that depend on earlier findings, so that the outcome is the same
-    /// however the seeds were split across runs.
+    /// Discards the results that depend on earlier findings, so that the outcome does not depend on
+    /// how the seeds were split across runs.
     pub fn reset_findings(&mut self) {
         self.explained.clear();
         self.found.clear();
@@ -228,8 +229,9 @@ impl Campaign {
         found.findings.iter().filter(|it| !found.explains(it)).cloned().collect()
     }
 
-    /// Shrinks the violations caused by rule overrides in the profile. These go first because they
-    /// can be rare, and known weaknesses with the same signature would otherwise mask them.
+    /// Shrinks the violations caused by rule overrides in the profile. These violations are handled
+    /// first because they can be rare, and known weaknesses with the same signature would otherwise
+    /// mask them.
     fn shrink_override_violations(
         &self,
         tally: &Tally,
@@ -265,7 +267,8 @@ impl Campaign {
         }
     }
 
-    /// Triages the first of `violations`, along with a batch of later ones in parallel.
+    /// Triages the first entry in `violations`. A batch of the following entries is triaged in
+    /// parallel with it.
     fn triage_batch(
         &self,
         violations: &[CaseViolation<'_>],
@@ -317,8 +320,8 @@ struct CaseViolation<'a> {
 }
 
 impl<'a> CaseViolation<'a> {
-    /// Returns up to `limit` of the simplest test cases for each signature, interleaved so that
-    /// distinct findings appear early.
+    /// Returns up to `limit` of the simplest test cases for each signature. The signatures are
+    /// interleaved so that distinct findings appear early.
     fn all(broken: &'a BTreeMap<Signature, Hits>, limit: usize) -> Vec<CaseViolation<'a>> {
         let ranked = broken.iter().flat_map(|(signature, hits)| {
             let hits = hits.in_order().into_iter().take(limit).enumerate();
@@ -338,11 +341,12 @@ impl<'a> CaseViolation<'a> {
 #[derive(Default)]
 struct FindingSet<'a> {
     findings: Vec<Finding>,
-    /// The pairs of signature and likely fix that were already shrunk. One attempt per pair is
-    /// enough, even if the shrunk test case turned out to have a different cause.
+    /// The combinations of signature and likely fix for which a test case has already been shrunk.
+    /// One attempt per combination is enough, even if the shrunk test case turned out to have a
+    /// different cause.
     attempted: Vec<(&'a Signature, RuleChange)>,
-    /// For each signature, the number of test cases without a single fix that shrank to an existing
-    /// finding.
+    /// For each signature, the number of test cases that turned out to be duplicates after
+    /// shrinking. Only test cases that no single rule change fixes are counted.
     duplicates: BTreeMap<&'a Signature, u32>,
 }
 
@@ -357,7 +361,8 @@ impl<'a> FindingSet<'a> {
         FindingSet { findings, ..FindingSet::default() }
     }
 
-    /// Returns true if a finding without a single fix has this signature and similar fault kinds.
+    /// Returns true if there is a finding with this signature and similar fault kinds that no
+    /// single rule change fixes.
     fn has_similar(&self, signature: &Signature, kinds: Kinds) -> bool {
         let is_like = |finding: &Finding| {
             finding.signature == *signature
@@ -372,9 +377,9 @@ impl<'a> FindingSet<'a> {
         self.findings.iter().filter_map(|finding| finding.cause.fix()).collect()
     }
 
-    /// Returns true if `rare` has no known cause, shares its signature with another finding, and
-    /// disappears with the fixes for the other findings. Triage misses this case if `rare` was
-    /// found first.
+    /// Returns true if the other findings explain `rare`. This requires that `rare` has no known
+    /// cause, shares its signature with another finding, and disappears when the other findings are
+    /// fixed. Triage misses this case if `rare` was found first.
     fn explains(&self, rare: &Finding) -> bool {
         if !rare.is_too_rare() {
             return false;
@@ -398,8 +403,9 @@ impl<'a> FindingSet<'a> {
 
     /// Returns true if a test case with this signature and likely fix does not need to be shrunk.
     ///
-    /// A violation without a single fix has several causes and usually shrinks to the most common
-    /// one, so such test cases are skipped after a few duplicates.
+    /// If no single rule change fixes a violation, the violation has several causes, and shrinking
+    /// usually isolates the most common cause. Such test cases are therefore skipped after a few
+    /// duplicates.
     fn can_skip(&mut self, signature: &'a Signature, likely_fix: Option<RuleChange>) -> bool {
         const MAX_DUPLICATES: u32 = 3;
         let Some(change) = likely_fix else {
@@ -418,8 +424,8 @@ impl<'a> FindingSet<'a> {
         was_attempted
     }
 
-    /// Adds a finding, or merges it into an existing one with the same cause. Returns true if the
-    /// finding is new.
+    /// Adds a finding, or merges it into an existing finding with the same cause. Returns true if
+    /// the finding is new.
     fn add(&mut self, new: Finding) -> bool {
         let is_same = |old: &&mut Finding| match (&new.cause, &old.cause) {
             (ViolationCause::Known(one), ViolationCause::Known(other)) => one.id == other.id,
@@ -428,7 +434,8 @@ impl<'a> FindingSet<'a> {
         };
         if let Some(old) = self.findings.iter_mut().find(is_same) {
             old.add(&new.signature);
-            // A resumed campaign rediscovers its own findings, which are not duplicates.
+            // A resumed campaign rediscovers its earlier findings. Do not count those as
+            // duplicates.
             return old.hit() == new.hit();
         }
         self.findings.push(new);

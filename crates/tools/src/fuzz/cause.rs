@@ -1,8 +1,8 @@
 //! Root cause analysis: finds the version rule that would have prevented a violation.
 //!
 //! The test case is rerun with one rule changed. If the violation disappears for every seed that
-//! triggered it, that rule is the cause. Any rule change also perturbs the timing of a run and can
-//! hide a rare race by chance, so a verdict requires several failing seeds.
+//! triggered it, that rule is the cause. However, any rule change also perturbs the timing of a run
+//! and can hide a rare race by chance, so several failing seeds are needed to reach a conclusion.
 
 use std::fmt;
 
@@ -25,12 +25,12 @@ use sim_store::rules::{Defect, Defects, Rule, Version};
 
 /// The maximum number of seeds to try when collecting failing runs.
 const SEEDS: u64 = 256;
-/// The seed and event budgets for a rare violation that no cheaper method explains. The event
-/// budget takes a few seconds to use up.
+/// The maximum numbers of seeds and events to spend on a rare violation that no cheaper method can
+/// explain. Simulating this many events takes a few seconds.
 const SEEDS_FOR_RARE: u64 = 4_096;
 const EVENTS_FOR_RARE: u64 = 10_000_000;
-/// The sample size for a statistical verdict. A rule change counts as the main cause if it removes
-/// at least seven eighths of these violations.
+/// The number of failing runs needed to determine the cause statistically. A rule change counts as
+/// the main cause if it fixes at least seven eighths of these runs.
 const MANY_VIOLATIONS: usize = 16;
 /// The maximum number of seeds to try when collecting `MANY_VIOLATIONS` failing runs.
 const MANY_SEEDS: u64 = 1_024;
@@ -42,8 +42,8 @@ pub enum ViolationCause {
     Defect(Defect),
     /// A rule override in the scenario. Holds the change that reverts the override.
     Altered(RuleChange),
-    /// A side effect of enabling the fixes for all known weaknesses. Holds the change that reverts
-    /// the responsible fix, or `None` if several fixes must be reverted.
+    /// A side effect of enabling the fixes for all known weaknesses. The value is the rule change
+    /// that reverts the responsible fix, or `None` if several fixes must be reverted.
     SideEffect(Option<RuleChange>),
     Known(&'static Weakness),
     /// Several known weaknesses, each of which is enough to cause the violation.
@@ -90,8 +90,8 @@ impl ViolationOrigin {
 }
 
 impl ViolationCause {
-    /// Looks up the protocol limitation for `target` with `find`. Violations that depend on
-    /// injected defects or disabled rules do not count as limitations.
+    /// Uses `find` to look up the protocol limitation that explains `target`. A violation does not
+    /// count as a limitation if it depends on an injected defect or a disabled rule.
     fn limitation(
         plan: &Plan,
         target: &Signature,
@@ -100,8 +100,8 @@ impl ViolationCause {
         find(target).filter(|_| occurs_with_all_rules(plan, target)).map(ViolationCause::Known)
     }
 
-    /// Attributes a rare violation to a rule override or a known weakness by reseeding the run at
-    /// the point where a rule first takes effect.
+    /// Attributes a rare violation to a rule override or a known weakness. This works by reseeding
+    /// the run at the point where a rule first takes effect.
     fn of_rare_violation(plan: &Plan, target: &Signature) -> Option<ViolationCause> {
         if let Some(reverts) = known_fix_reverts(plan) {
             return last_that_prevents(plan, target, &reverts)
@@ -135,7 +135,7 @@ impl ViolationCause {
                 ViolationCause::Several(name.split(' ').map(weakness).collect::<Option<_>>()?)
             }
             "limit" => {
-                // Campaigns in format 1 store the link instead of the ID.
+                // Campaigns saved in format version 1 store the weakness's link instead of its ID.
                 let is_it =
                     |it: &&Weakness| it.ends.is_none() && (it.id == name || it.link == name);
                 ViolationCause::Known(Weakness::all().iter().find(is_it)?)
@@ -182,12 +182,13 @@ impl fmt::Display for ViolationCause {
     }
 }
 
-/// The strength of the evidence when a rule change that is not a known fix removes a violation.
+/// How strongly the evidence points to a rule change that removes a violation but is not a known
+/// fix for it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum EvidenceStrength {
     Strong,
-    /// A known limitation is a better explanation. A timing rule may only make a race less likely,
-    /// and the fix for an unrelated weakness may only perturb the run.
+    /// The evidence is weak, so a known limitation is a better explanation. A timing rule may only
+    /// make a race less likely, and the fix for an unrelated weakness may only perturb the run.
     Weak,
 }
 
@@ -249,8 +250,8 @@ impl SeedSample<'_> {
         }
     }
 
-    /// Checks for a side effect of enabling all known fixes. If the violation also occurs without
-    /// the fixes, returns its cause in that configuration, provided that the cause is known.
+    /// Checks whether the violation is a side effect of enabling all known fixes. If the violation
+    /// also occurs without the fixes and has a known cause there, returns that cause instead.
     fn side_effect(&self, plan: &Plan) -> Option<ViolationCause> {
         let reverts = known_fix_reverts(plan)?;
         if let Some(change) = self.first(plan, &reverts) {
@@ -272,16 +273,18 @@ impl SeedSample<'_> {
         self.first(plan, &changes).and_then(Weakness::fixed_by)
     }
 
-    /// Looks for a known weakness whose fix is present in exactly the unaffected versions. Other
-    /// fixes may also work, but would not explain the difference between versions.
+    /// Looks for a known weakness that is fixed in all of the unaffected versions and in none of
+    /// the affected ones. Other fixes may also work, but they would not explain the difference
+    /// between versions.
     fn fixed_upstream(&self, plan: &Plan, versions: &[&str]) -> Option<&'static Weakness> {
         let changes: Vec<RuleChange> =
             self.fixes().filter(|it| it.is_in_all_but(versions)).collect();
         self.first(plan, &changes).and_then(Weakness::fixed_by)
     }
 
-    /// Looks for a known weakness whose fix alone removes the violation. Fixes that an affected
-    /// version already has are tried last, because they probably only change the timing.
+    /// Looks for a known weakness whose fix is enough to remove the violation. Fixes that are
+    /// already present in an affected version are tried last, because they probably only change the
+    /// timing.
     fn known(&self, plan: &Plan, versions: &[&str]) -> Option<&'static Weakness> {
         let mut changes: Vec<RuleChange> = self.fixes().collect();
         changes.sort_by_key(|change| change.versions().iter().any(|it| versions.contains(it)));
@@ -340,7 +343,8 @@ impl SeedSample<'_> {
             return None;
         }
         while needed.len() < FEW {
-            // Bisect for the next fix that is still required when all earlier ones are applied.
+            // Use bisection to find the next fix that is still required when all earlier fixes are
+            // applied.
             let is_fixed = |count| {
                 let changed = with(&needed, count);
                 !self.failing.iter().any(|&seed| self.violates(&changed, seed))
@@ -353,8 +357,8 @@ impl SeedSample<'_> {
         None
     }
 
-    /// Looks for any other rule change that removes the violation, skipping changes that one of the
-    /// affected `versions` already has.
+    /// Looks for any other rule change that removes the violation. Changes that are already present
+    /// in one of the affected `versions` are skipped.
     fn other(
         &self,
         plan: &Plan,
@@ -391,7 +395,7 @@ impl SeedSample<'_> {
     }
 }
 
-/// Returns true if the violation needs neither an injected defect nor a disabled version rule.
+/// Returns true if the violation does not depend on an injected defect or a disabled version rule.
 fn occurs_with_all_rules(plan: &Plan, target: &Signature) -> bool {
     let missing: Vec<RuleChange> = override_reverts(plan).filter(|change| change.has).collect();
     let is_broken = |plan| !trial::triggered(&plan, &[target]).is_empty();

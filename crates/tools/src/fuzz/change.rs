@@ -17,13 +17,13 @@ pub struct RuleChange {
 }
 
 impl RuleChange {
-    /// Returns both changes for every rule.
+    /// Returns two changes for every rule: one that enables it and one that disables it.
     pub fn all() -> impl Iterator<Item = RuleChange> {
         Rule::ALL.iter().flat_map(|&rule| [true, false].map(|has| RuleChange { rule, has }))
     }
 
     /// Returns the changes that fix all known weaknesses of `version`. If one fix enables a rule
-    /// and another disables it, the first in `known.toml` wins.
+    /// and another fix disables it, the fix listed first in `known.toml` wins.
     #[must_use]
     pub fn fixes(version: Version) -> Vec<RuleChange> {
         let (mut changed, mut remedies) = (version, Vec::<RuleChange>::new());
@@ -48,8 +48,9 @@ impl RuleChange {
             .or_else(|| text.strip_prefix('-').and_then(|name| change(name, false)))
     }
 
-    /// Applies the change to `version`, or returns `None` if it has no effect. Enabling one of two
-    /// mutually exclusive rules disables the other, and reverting the change restores it.
+    /// Applies the change to `version`, or returns `None` if the change has no effect. If two rules
+    /// are mutually exclusive, enabling one disables the other. Reverting the change enables the
+    /// other rule again.
     fn apply(self, version: Version) -> Option<Version> {
         if version.has(self.rule) == self.has {
             return None;
@@ -69,7 +70,8 @@ impl RuleChange {
         having.map(|(name, _)| *name).collect()
     }
 
-    /// Returns true if every version except `versions` includes this change, and at least one does.
+    /// Returns true if this change is included in exactly those versions that are not in
+    /// `versions`. Returns false if there are no such versions.
     pub(super) fn is_in_all_but(self, versions: &[&str]) -> bool {
         let names = Version::ALL.iter().map(|(name, _)| *name);
         let others: Vec<&str> = names.filter(|name| !versions.contains(name)).collect();
@@ -100,7 +102,8 @@ pub(super) fn custom_override_reverts(plan: &Plan) -> Vec<RuleChange> {
     override_reverts(plan).filter(|it| !fixes.contains(it)).collect()
 }
 
-/// Returns the changes that revert all known fixes, or `None` unless the plan enables all of them.
+/// Returns the changes that revert all known fixes, or `None` if the plan does not enable all of
+/// the fixes.
 pub(super) fn known_fix_reverts(plan: &Plan) -> Option<Vec<RuleChange>> {
     let version = plan.nodes.first()?.config.version;
     let baseline = version.changes().fold(version, |baseline, (rule, has)| match has {

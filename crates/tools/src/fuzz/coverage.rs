@@ -1,5 +1,5 @@
-//! Protocol coverage: counts the decisions that nodes make, to show what a campaign never
-//! exercised.
+//! Measures protocol coverage. Counting how often each protocol decision is made shows which parts
+//! of the protocol a campaign never exercised.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,7 +41,8 @@ rule_hits! {
     SuspicionOver: "PFAIL is cleared before a quorum is reached",
     /// Failure reports reach the quorum (§6.3).
     Failure: "a quorum of failure reports turns PFAIL into FAIL",
-    /// A FAIL message marks the node as failed without a local quorum (§5.10).
+    /// A node is marked as FAIL because of a FAIL message, without the receiver reaching a quorum
+    /// itself (§5.10).
     FailureTold: "a node is marked as FAIL by a FAIL message",
     /// The FAIL flag is cleared (§6.5).
     FailureOver: "FAIL is cleared",

@@ -1,8 +1,9 @@
 //! Finds the cause of a violation that is too rare to reproduce with other seeds.
 //!
-//! A run with a changed rule is identical to the original until the rule first takes effect. The
-//! original run is therefore replayed up to that point and then reseeded. If enough of the new
-//! seeds trigger the violation, and none does with the rule changed, the rule is the cause.
+//! A run with a changed rule is identical to the original run until the rule first takes effect.
+//! The original run is therefore replayed up to that point and then continued with new seeds. The
+//! rule is the cause if enough of the new seeds trigger the violation with the original rule, and
+//! none of them triggers it with the changed rule.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -24,8 +25,8 @@ const TIE_WINDOW: Span = Span::millis(50);
 /// The maximum number of seeds to try from each point of divergence.
 const LATE_SEEDS: u64 = 128;
 
-/// Returns the change that prevents the violation and takes effect latest. Ties go to the earlier
-/// entry in `changes`.
+/// Of the changes that prevent the violation, returns the one that takes effect latest in the run.
+/// In a tie, the earlier entry in `changes` wins.
 pub(super) fn last_that_prevents(
     plan: &Plan,
     target: &Signature,

@@ -20,7 +20,7 @@ pub struct RuleEffect {
     pub begun: u64,
 }
 
-/// The effects of all rule changes. Each signature counts once per test case.
+/// The effects of all rule changes. Each signature is counted at most once per test case.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RuleEffects {
     pub plans: u64,
@@ -64,7 +64,8 @@ impl Campaign {
     }
 }
 
-/// The violations of one test case, first unmodified and then with each rule change.
+/// The violations found in one test case without any changes, followed by the violations found with
+/// each rule change.
 type PlanResults = (BTreeSet<Signature>, Vec<(RuleChange, BTreeSet<Signature>)>);
 
 impl RuleEffects {

@@ -10,13 +10,13 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
-/// The number of failing runs to collect. The probability that an irrelevant change makes all of
-/// them pass is below 0.1%.
+/// The number of failing runs to collect. With this many, the probability that an irrelevant change
+/// makes all of them pass is below 0.1%.
 pub(super) const SAMPLE_SIZE: usize = 8;
 /// The minimum number of failing runs needed to determine a cause.
 const MIN_SAMPLE_SIZE: usize = 5;
 
-/// Yields `own`, followed by the seeds in `1..=others` that differ from it.
+/// Yields the seed `own`, followed by all other seeds in `1..=others`.
 pub(super) fn own_seed_and_others(own: u64, others: u64) -> impl Iterator<Item = u64> {
     std::iter::once(own).chain((1..=others).filter(move |&seed| seed != own))
 }

@@ -3,11 +3,11 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// Returns the result for the first item for which `check` returns `Some`, regardless of the number
-/// of threads.
+/// Returns the result of `check` for the first item where it is `Some`. The result does not depend
+/// on the number of threads.
 ///
-/// Threads claim items in order, so little work is wasted past the first match. Rayon's
-/// `find_first` splits the slice and also starts in the middle.
+/// Threads claim items in order, so little work is wasted on items after the first match. In
+/// contrast, Rayon's `find_first` splits the slice, so some threads start in the middle.
 pub(super) fn find_first<T: Sync, R: Send>(
     items: &[T],
     check: impl Fn(&T) -> Option<R> + Sync,

@@ -77,13 +77,13 @@ fault_kinds! {
         "runs an atomic slot migration, on versions that support it",
 }
 
-/// The last fault kind in the first 0.1.0 release. Profiles written by that release list every kind
-/// up to this one.
+/// The last fault kind that existed in the first 0.1.0 release. Profiles written by that release
+/// list every kind up to and including this one.
 const LAST_ORIGINAL_KIND: FaultKind = FaultKind::Reset;
 
 impl FaultKind {
-    /// Returns the fault kinds of the first release. A profile with a weight for each of them is
-    /// assumed to have been written by `sim fuzz --out`.
+    /// Returns the fault kinds that existed in the first release. If a profile has a weight for
+    /// each of these kinds, it is assumed to have been written by `sim fuzz --out`.
     pub(in crate::fuzz) fn original() -> impl Iterator<Item = FaultKind> {
         FaultKind::all().take_while(|&kind| kind <= LAST_ORIGINAL_KIND)
     }
@@ -123,8 +123,8 @@ impl FaultKind {
         FaultKind::all().find(|kind| kind.name() == name)
     }
 
-    /// Returns the kind that `FaultKind::of` reports for the generated steps. All partitions use
-    /// the same step, so they cannot be told apart.
+    /// Returns the kind that `FaultKind::of` reports for the steps generated from this kind. All
+    /// kinds of partition generate the same step, so they cannot be told apart.
     #[must_use]
     pub fn in_a_script(self) -> FaultKind {
         match self {

@@ -21,18 +21,19 @@ pub struct Weakness {
     pub link: String,
     /// The rule change that fixes the weakness, or `None` for a protocol limitation.
     pub ends: Option<RuleChange>,
-    /// The violations that this weakness can cause. If its fix removes any other violation, that is
-    /// either a timing coincidence or a new weakness.
+    /// The violations that this weakness can cause. If fixing this weakness also removes some other
+    /// violation, then that violation is either sensitive to timing or caused by a new weakness.
     #[serde(default)]
     can_break: Vec<SignaturePattern>,
-    /// Whether the weakness requires a rare event, in which case it is checked before all others.
+    /// Whether the weakness requires a rare event. Such weaknesses are checked before all others.
     #[serde(default)]
     is_special: bool,
-    /// For a limitation, the signatures that match if no rule change removes the violation.
+    /// The signatures that are attributed to this protocol limitation if no rule change removes the
+    /// violation.
     #[serde(default)]
     breaks: Vec<Signature>,
-    /// For a limitation, the signatures that match even if an unrelated rule change removes the
-    /// violation.
+    /// The signatures that are attributed to this protocol limitation even if an unrelated rule
+    /// change removes the violation.
     #[serde(default)]
     always: Vec<Signature>,
 }
@@ -104,13 +105,14 @@ impl Weakness {
         Weakness::certain_limitation_for(signature).or_else(|| ALL.iter().find(breaks))
     }
 
-    /// Returns the protocol limitation that explains `signature` even if a rule change removes it.
+    /// Returns the protocol limitation that explains `signature` regardless of whether a rule
+    /// change removes the violation.
     #[must_use]
     pub fn certain_limitation_for(signature: &Signature) -> Option<&'static Weakness> {
         ALL.iter().find(|weakness| weakness.always.contains(signature))
     }
 
-    /// Returns the known weakness behind a finding, or the first one if there are several.
+    /// Returns the known weakness that caused a finding. If there are several, returns the first.
     #[must_use]
     pub fn of(finding: &Finding) -> Option<&'static Weakness> {
         match &finding.cause {

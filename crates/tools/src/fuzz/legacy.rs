@@ -1,9 +1,11 @@
 //! The messages that identified violations before violations had IDs.
 //!
-//! Campaign directories in format 1 contain these messages, both in `campaign.json` and in the names
-//! of finding directories. They are stored data, so they must not be reworded.
+//! Campaign directories saved in format version 1 contain these messages, both in `campaign.json`
+//! and in the directory names of findings. The messages are persisted data, so they must not be
+//! reworded.
 
-/// Pairs of a violation ID and a former message. An ID with two entries has the later message first.
+/// Maps violation IDs to their legacy messages. If an ID has two entries, the more recent message
+/// comes first.
 const MESSAGES: &[(&str, &str)] = &[
     ("voted-twice", "it has voted twice"),
     ("vote-lost-in-restart", "it had forgotten its vote when it was started again"),
@@ -168,12 +170,12 @@ const MESSAGES: &[(&str, &str)] = &[
     ("failover-reverted", "a failover is undone"),
 ];
 
-/// Returns the ID of the violation that a former message stood for.
+/// Returns the violation ID that corresponds to a legacy message.
 pub(super) fn id(message: &str) -> Option<&'static str> {
     MESSAGES.iter().find(|(_, former)| *former == message).map(|(id, _)| *id)
 }
 
-/// Returns the former messages of a violation, the most recent first.
+/// Returns the legacy messages for a violation, most recent first.
 pub(crate) fn messages(id: &str) -> impl Iterator<Item = &'static str> {
     MESSAGES.iter().filter(move |(known, _)| *known == id).map(|(_, message)| *message)
 }

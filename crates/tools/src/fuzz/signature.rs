@@ -16,7 +16,7 @@ use sim_engine::invariants::{Invariant, Violation, violation_id, violation_messa
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Signature {
     pub invariant: Invariant,
-    /// The violation message. The wording may change; match on [`Signature::id`].
+    /// The violation message. The wording may change, so use [`Signature::id`] for comparisons.
     pub way: Cow<'static, str>,
 }
 
@@ -32,7 +32,8 @@ impl Signature {
         violation_id(&self.way)
     }
 
-    /// Parses `invariant: id`. A current or former message is accepted in place of the ID.
+    /// Parses `invariant: id`. The violation's current or legacy message is accepted in place of
+    /// the ID.
     pub(super) fn parse(text: &str) -> Option<Signature> {
         let (invariant, kind) = text.split_once(": ")?;
         let message = violation_message(legacy::id(kind).unwrap_or(kind));
@@ -44,10 +45,11 @@ impl Signature {
         violation.invariant == self.invariant && violation.way == self.way
     }
 
-    /// Returns the key that orders the signatures of one invariant.
+    /// Returns the sort key for signatures that have the same invariant.
     ///
-    /// The order decides which test cases are shrunk first, and therefore what a campaign finds. It
-    /// uses the frozen legacy messages so that rewording a message does not change any results.
+    /// The sort order determines which test cases are shrunk first, and therefore what a campaign
+    /// finds. The key uses the legacy messages, which never change, so that rewording a message
+    /// does not affect any results.
     fn sort_key(&self) -> (&str, &str) {
         let id = self.id();
         (legacy::messages(id).next().unwrap_or(id), &self.way)

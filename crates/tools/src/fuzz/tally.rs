@@ -55,7 +55,7 @@ impl ServedTwice {
 pub struct Hits {
     pub count: u64,
     /// The lowest seed for each minimal set of fault kinds. Supersets are discarded, on the
-    /// assumption that the smaller set also explains them.
+    /// assumption that their extra fault kinds are irrelevant.
     pub simplest: BTreeMap<Kinds, u64>,
     /// The lowest failing seed. Missing in campaigns written by older builds.
     #[serde(default)]

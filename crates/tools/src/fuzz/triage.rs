@@ -24,8 +24,8 @@ pub(super) struct TriageRuns<'a> {
     /// The known fixes that have an effect on this test case.
     changes: Vec<RuleChange>,
     targets: &'a [&'a Signature],
-    /// The violations of each run, keyed by the indices of the applied changes and the seed. All
-    /// targets share this cache.
+    /// Caches the violations found in each run, keyed by the indices of the applied changes and the
+    /// seed. The cache is shared by all targets.
     broken: BTreeMap<(Vec<usize>, u64), BTreeSet<Signature>>,
 }
 
@@ -57,14 +57,15 @@ impl<'a> TriageRuns<'a> {
         let own = self.plan.as_ref()?.header.seed.0;
         let fitting: Vec<RuleChange> = Weakness::fixes_for(target).collect();
         let all = self.indices_of(&fitting);
-        // Bisect for the shortest prefix of fixes that works. Its last fix usually works alone.
+        // Use bisection to find the shortest prefix of the fixes that removes the violation. The
+        // last fix in that prefix is usually sufficient on its own.
         let last = bisect_fixes(all.len(), |count| !self.violates(&all[..count], own, target))?;
         let mut likely = std::iter::once(all[last]).chain(all);
         likely.find(|&at| self.is_fixed(&[at], OTHER_SEEDS, target)).map(|at| self.changes[at])
     }
 
-    /// Returns true if `changes` remove the violation for the original seed and `others` more
-    /// seeds.
+    /// Returns true if `changes` remove the violation for the original seed and for `others`
+    /// additional seeds.
     fn is_fixed(&mut self, changes: &[usize], others: u64, target: &Signature) -> bool {
         let Some(own) = self.plan.as_ref().map(|plan| plan.header.seed.0) else { return false };
         !own_seed_and_others(own, others).any(|seed| self.violates(changes, seed, target))
@@ -81,8 +82,8 @@ impl<'a> TriageRuns<'a> {
     }
 }
 
-/// Returns the violations in `broken` that are caused by rule overrides: without the overrides,
-/// neither the original seed nor a few others trigger them.
+/// Returns the violations in `broken` that are caused by rule overrides. A violation qualifies if,
+/// without the overrides, it does not occur with the original seed or with a few other seeds.
 pub(super) fn caused_by_overrides(
     plan: &Plan,
     mut broken: BTreeSet<Signature>,
@@ -102,10 +103,11 @@ pub(super) fn caused_by_overrides(
     broken
 }
 
-/// Bisects for the shortest prefix of `all` changes that removes a violation, and returns the index
-/// of its last change. Returns `None` if even the full list fails.
+/// Uses bisection to find the shortest prefix of a list of `all` changes that removes a violation,
+/// and returns the index of the last change in that prefix. Returns `None` if even the full list
+/// does not remove the violation.
 ///
-/// `ends(n)` must return true if the first `n` changes remove the violation.
+/// `is_fixed(n)` must return true if the first `n` changes remove the violation.
 pub(super) fn bisect_fixes(all: usize, mut is_fixed: impl FnMut(usize) -> bool) -> Option<usize> {
     if !is_fixed(all) {
         return None;

@@ -101,8 +101,8 @@ pub(super) fn violates(plan: &Plan, target: &Signature, until: Option<Time>) -> 
     let run =
         |ends_at_rest| run_for(plan, &[target], Options { until, ..options(ends_at_rest) }, None);
     let early = run(true);
-    // The two runs are identical until the first one would stop early, so a violation before that
-    // point needs no second run.
+    // The two runs are identical up to the point where the first run would stop early. If the
+    // violation occurs before that point, the second run is unnecessary.
     !early.broken.is_empty() && (early.is_cut_short || !run(false).broken.is_empty())
 }
 

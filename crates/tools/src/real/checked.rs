@@ -1,7 +1,8 @@
-//! Servers, clients and `redis-cli` for input that comes from a scenario.
+//! Wrappers for servers, clients and `redis-cli` that validate input from a scenario.
 //!
-//! *Architecture invariant:* outside this module and its tests, the program uses real processes only through these
-//! types, which pass every byte through an [`Allowlist`] first. `tests/all/allowlist.rs` enforces that.
+//! *Architecture invariant:* outside this module and its tests, real processes are only accessed
+//! through these types, which check all input against an [`Allowlist`] first. This is enforced by
+//! `tests/all/allowlist.rs`.
 
 use std::fs;
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -21,7 +22,8 @@ use crate::real::terminal::TerminalProgram;
 use sim_engine::codec::{Replies, write_command};
 use sim_store::resp::{Args, Reply};
 
-/// On loopback, connecting takes time only if the listen backlog of a paused server is full.
+/// The connection timeout. It can be short, because a loopback connection is only delayed if the
+/// server is paused and its listen backlog is full.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The files that a server starts with.
@@ -33,10 +35,11 @@ pub struct ServerFiles<'a> {
     pub nodes_conf: Option<&'a str>,
 }
 
-/// Writes a server's files and returns the server, not yet started. `settings` must not come from a scenario.
+/// Writes a server's files and returns the server without starting it. `settings` must not come
+/// from a scenario.
 ///
 /// # Errors
-/// If a line of the files is not allowed, or if they cannot be written.
+/// Fails if a file contains a line that is not allowed, or if the files cannot be written.
 pub fn prepare_server(
     allowlist: &Allowlist,
     group: &ProcessGroup,
@@ -81,7 +84,8 @@ pub struct CheckedClient {
 }
 
 impl CheckedClient {
-    /// Fails if the address is not on the allow-list, or the connection cannot be established.
+    /// Connects to a node. Fails if the address is not on the allowlist, or if the connection
+    /// cannot be established.
     pub fn connect(
         allowlist: &Allowlist,
         address: SocketAddr,
@@ -95,7 +99,7 @@ impl CheckedClient {
     /// Sends a command and waits for its reply.
     ///
     /// # Errors
-    /// If the command is not allowed, the connection is lost, or the reply times out.
+    /// Fails if the command is not allowed, the connection is lost, or the reply times out.
     pub fn call(&mut self, command: &Args) -> Result<Reply, CheckedError> {
         self.allowlist.command(command)?;
         Ok(self.client.call(command)?)
@@ -180,10 +184,11 @@ pub struct CheckedCli {
 }
 
 impl CheckedCli {
-    /// Starts redis-cli in the run's directory. With `is_piped`, its standard output is a pipe.
+    /// Starts redis-cli in the run's directory. If `is_piped` is true, its standard output is
+    /// redirected to a pipe.
     ///
     /// # Errors
-    /// If the arguments are not allowed, or if the program cannot be run.
+    /// Fails if the arguments are not allowed, or if the program cannot be run.
     pub fn start(
         allowlist: &Allowlist,
         group: &ProcessGroup,
@@ -223,7 +228,7 @@ impl CheckedCli {
         Ok(())
     }
 
-    /// Ends the input, as Ctrl-D does.
+    /// Signals the end of input by sending Ctrl-D.
     pub fn end_input(&mut self) {
         let _ = self.terminal.end_input();
     }
@@ -243,7 +248,7 @@ impl CheckedCli {
         self.terminal.kill();
     }
 
-    /// Waits for the program, and returns its output on the terminal and in the pipe.
+    /// Waits for the program to exit, and returns its terminal output and its piped output.
     #[must_use]
     pub fn into_output(self) -> (String, String) {
         self.terminal.into_output()

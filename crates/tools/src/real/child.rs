@@ -1,8 +1,9 @@
 //! Runs a user's command as a child process, and ensures that its descendants do not outlive this
 //! process.
 //!
-//! The command runs in a `GuardedGroup`, so a signal reaches all its processes exactly once, and they are killed
-//! even if this process is. On Linux this process is also a subreaper, and so finds daemons that left the group.
+//! The command runs in a `GuardedGroup`. This ensures that a signal reaches each of its processes
+//! exactly once, and that they are killed even if this process is killed. On Linux, this process
+//! also acts as a subreaper, so it can find daemons that have left the group.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -20,26 +21,29 @@ use crate::real::{POLL_INTERVAL, RealError};
 
 /// The time between a forwarded signal and SIGKILL.
 pub const GRACE: Duration = Duration::from_secs(10);
-/// The time between SIGTERM and SIGKILL for the processes that a command leaves behind.
+/// The time between SIGTERM and SIGKILL for processes that are still running after the command has
+/// exited.
 const LEFTOVER_GRACE: Duration = Duration::from_secs(2);
 /// Shells report death by a signal as 128 plus the signal number.
 const SIGNAL_BASE: i32 = 128;
 
-/// A running command. It reaps every child of this process, so no other code may wait for one meanwhile.
+/// A running command. This type reaps every child of the current process, so no other code may wait
+/// for a child while the command is running.
 #[derive(Debug)]
 pub struct SupervisedCommand {
     /// The command's process group, or `None` once it has been killed.
     group: Option<GuardedGroup>,
     pid: Pid,
     exit_code: Option<u8>,
-    /// Children that do not belong to the command: the guard, and any inherited through `exec`.
+    /// Child processes that do not belong to the command. These are the guard process and any
+    /// children inherited through `exec`.
     unrelated: BTreeSet<i32>,
     /// The termination signal that was sent, and the deadline for SIGKILL.
     termination: Option<(Signal, Instant)>,
     /// The processes outside the group that have already been sent the termination signal.
     signalled: BTreeSet<i32>,
     terminal: Option<File>,
-    /// A process group that needs to become the terminal's foreground group to continue.
+    /// A process group that cannot continue until it becomes the terminal's foreground group.
     wants_terminal: Option<Pid>,
     has_terminal: bool,
 }
@@ -48,7 +52,7 @@ impl SupervisedCommand {
     /// Starts a command.
     ///
     /// # Errors
-    /// If the program cannot be run.
+    /// Fails if the program cannot be run.
     pub fn spawn(command: &mut Command) -> Result<SupervisedCommand, RealError> {
         // If this call fails, processes that leave the group are not cleaned up.
         #[cfg(target_os = "linux")]
@@ -56,7 +60,8 @@ impl SupervisedCommand {
         let group = GuardedGroup::new(Path::new(""))?;
         let mut supervised = SupervisedCommand {
             pid: group.id(),
-            // A command that ignores SIGTTIN, as within `$(...)`, would get an error instead of being stopped.
+            // If SIGTTIN is ignored, as it is within `$(...)`, reading from the terminal would fail
+            // instead of stopping the command. In that case, hand over the terminal right away.
             wants_terminal: is_ignored(Signal::TTIN).unwrap_or(false).then(|| group.id()),
             group: None,
             exit_code: None,
@@ -118,8 +123,8 @@ impl SupervisedCommand {
     pub fn kill(&mut self) {
         self.take_back_terminal();
         self.group = None;
-        // Killing a process reparents its children to this one, so repeat until no kill succeeds.
-        // Processes of other users may survive.
+        // Killing a process reparents its children to the current process, so repeat until there is
+        // nothing left to kill. Processes that belong to other users may survive.
         loop {
             self.reap();
             let is_killed = |&pid: &Pid| process::kill_process(pid, Signal::KILL).is_ok();
@@ -133,7 +138,8 @@ impl SupervisedCommand {
     /// Handles Ctrl-Z by stopping the command and this process. Returns once both have been
     /// resumed.
     pub fn suspend(&mut self) {
-        // Only stop under a job-control shell, since nothing else would send SIGCONT.
+        // Only stop when running under a shell with job control, since nothing else would send
+        // SIGCONT.
         if process::getsid(None).ok() != Some(process::getpgrp()) {
             self.signal_group(Signal::TSTP);
             self.take_back_terminal();
@@ -148,8 +154,8 @@ impl SupervisedCommand {
         }
     }
 
-    /// Returns the command and its orphaned descendants, which are the roots of all its live
-    /// processes.
+    /// Returns the command's process and its orphaned descendants. Every other live process of the
+    /// command is a descendant of one of these.
     fn alive(&self) -> Vec<Pid> {
         let mut alive = children();
         alive.retain(|pid| *pid != self.pid && !self.unrelated.contains(&pid.as_raw_pid()));
@@ -165,8 +171,8 @@ impl SupervisedCommand {
                 Some(Signal::TTIN | Signal::TTOU) => {
                     self.wants_terminal = process::getpgid(Some(pid)).ok();
                 }
-                // Ctrl-Z only reached the command, but the shell is waiting for this process to
-                // stop.
+                // Ctrl-Z was only delivered to the command, but the shell is waiting for this
+                // process to stop.
                 Some(Signal::TSTP) if self.has_terminal => {
                     self.take_back_terminal();
                     let _ = process::kill_current_process_group(Signal::TSTP);
@@ -181,8 +187,9 @@ impl SupervisedCommand {
         }
     }
 
-    /// Makes the command the foreground job once it uses the terminal. Until then the rest of this process's job, such
-    /// as a pager or a calling script, keeps the terminal and receives Ctrl-C.
+    /// Makes the command the foreground job once it tries to use the terminal. Until then, the
+    /// terminal stays with the job that this process belongs to, so a pager or a calling script
+    /// still receives Ctrl-C.
     fn hand_over_terminal(&mut self) {
         let (Some(terminal), Some(group)) = (&self.terminal, self.wants_terminal) else { return };
         let is_foreground = self.has_terminal || tcgetpgrp(terminal) == Ok(process::getpgrp());
@@ -215,7 +222,8 @@ fn set_foreground(terminal: &File, group: Pid) -> io::Result<()> {
     Ok(result?)
 }
 
-/// Returns whether this process ignores a signal, as `nohup` arranges for SIGHUP. `None` without Linux's `/proc`.
+/// Returns whether this process ignores a signal. For example, SIGHUP is ignored under `nohup`.
+/// Returns `None` if Linux's `/proc` is not available.
 #[must_use]
 pub fn is_ignored(signal: Signal) -> Option<bool> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
@@ -223,7 +231,7 @@ pub fn is_ignored(signal: Signal) -> Option<bool> {
     Some(u128::from_str_radix(mask.trim(), 16).ok()? >> (signal.as_raw() - 1) & 1 == 1)
 }
 
-/// Returns the children of this process. Without Linux's `/proc` the list is empty.
+/// Returns the children of this process. The list is empty if Linux's `/proc` is not available.
 fn children() -> Vec<Pid> {
     let own = process::getpid().as_raw_pid().to_string();
     let child = |entry: fs::DirEntry| {

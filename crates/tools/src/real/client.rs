@@ -37,7 +37,7 @@ impl RespClient {
     /// Sends a command and waits for its reply.
     ///
     /// # Errors
-    /// If the connection is lost, or the reply takes too long.
+    /// Fails if the connection is lost or the reply times out.
     pub fn call(&mut self, command: &Args) -> io::Result<Reply> {
         let mut request = Vec::new();
         write_command(command, &mut request);

@@ -10,9 +10,9 @@ use tempfile::TempDir;
 
 use crate::real::RealError;
 
-/// The shell script of the guard process. It blocks until its stdin closes, which happens when this
-/// process exits. It then removes the directory in `$1`, if any, and kills the whole group. It
-/// ignores the signals meant for other members.
+/// The shell script that the guard process runs. It blocks until its stdin is closed, which happens
+/// when the parent process exits. It then removes the directory in `$1`, if any, and kills the
+/// whole group. The guard ignores signals that are intended for the other members of the group.
 const GUARD: &str = r#"trap '' HUP INT QUIT TERM TSTP; echo; read -r _; [ -z "$1" ] || rm -rf -- "$1"; kill -KILL 0"#;
 
 /// A process group that is killed on drop, or when this process exits for any reason.
@@ -108,7 +108,7 @@ impl ProcessGroup {
     /// Spawns a process in this group.
     ///
     /// # Errors
-    /// If the program cannot be run.
+    /// Fails if the program cannot be run.
     pub fn spawn(&self, command: &mut Command) -> io::Result<Child> {
         self.group.spawn(command)
     }

@@ -1,8 +1,8 @@
 //! Runs real servers on this machine: `redis-server` or `valkey-server` processes, TCP clients,
 //! `redis-cli` on a pseudo-terminal, and a proxy network that can be partitioned.
 //!
-//! Only 127.0.0.1 is used, and every child process is killed when this process exits, however it
-//! exits. This module is independent of scenarios.
+//! Only 127.0.0.1 is used. Every child process is killed when this process exits, regardless of how
+//! it exits. This module does not depend on scenarios.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers run on the wall clock.
 
 pub mod allowlist;
@@ -58,7 +58,7 @@ pub enum RealError {
     /// The allowlist rejected input before it reached a process.
     #[error("{0}: {reason}", reason = .0.reason)]
     NotAllowed(#[from] allowlist::NotAllowed),
-    /// The allowlist rejected a step whose values were only known at run time.
+    /// The allowlist rejected a step that contains values that were only known at run time.
     #[error("`{step}`: {refusal}: {}", refusal.reason)]
     StepNotAllowed {
         /// The text of the step.
@@ -81,7 +81,7 @@ fn quoted(output: &str) -> String {
     if output.is_empty() { String::new() } else { format!(": `--version` prints `{output}`") }
 }
 
-/// Returns the last non-blank lines of a file, or nothing if it cannot be read.
+/// Returns the last non-blank lines of a file, or an empty list if the file cannot be read.
 #[must_use]
 pub fn last_lines(path: &Path, count: usize) -> Vec<String> {
     let text = std::fs::read(path).unwrap_or_default();

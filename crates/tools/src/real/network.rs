@@ -1,9 +1,9 @@
 //! TCP proxies that inject partitions and delays between real servers.
 //!
-//! Each server announces the ports of its proxies, so all peers and clients connect through them. A
-//! proxy identifies the sender from the first bytes of a connection, and holds back data while the
-//! path is cut. It retries with exponential backoff, like TCP, so traffic does not resume
-//! immediately after a partition heals.
+//! Each server announces the ports of its proxies, so all peers and clients connect through the
+//! proxies. A proxy identifies the sender from the first bytes of a connection, and holds back data
+//! while the path is cut. Like TCP, the proxy retries with exponential backoff, so traffic does not
+//! resume immediately after a partition heals.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read as _, Write as _};
@@ -79,8 +79,8 @@ enum PortKind {
 }
 
 impl ProxyNetwork {
-    /// Creates a proxy for each pair of announced and real port. Call [`open`](Self::open) to start
-    /// listening.
+    /// Creates a proxy for each `(announced, real)` pair of ports. Call [`open`](Self::open) to
+    /// start listening.
     #[must_use]
     pub fn new(ports: &[(u16, u16)]) -> ProxyNetwork {
         let nodes = u32::try_from(ports.len()).unwrap_or(u32::MAX);
@@ -105,7 +105,7 @@ impl ProxyNetwork {
     /// Starts accepting connections for a node. Does nothing if its proxies are already open.
     ///
     /// # Errors
-    /// If another process has taken a port.
+    /// Fails if one of the ports is in use by another process.
     pub fn open(&mut self, node: NodeNo) -> Result<(), RealError> {
         let proxy = &mut self.proxies[node.index()];
         if proxy.listening.is_some() {
@@ -262,7 +262,7 @@ impl SharedPaths {
     }
 }
 
-/// Returns the RESP argument that follows the marker `marker`.
+/// Returns the RESP argument that follows `marker`.
 fn argument_after<'a>(bytes: &'a [u8], marker: &[u8]) -> Option<&'a [u8]> {
     let start = bytes.windows(marker.len()).position(|part| part == marker)?;
     // Skip the line with the bulk string's length.
@@ -313,8 +313,8 @@ fn is_peer_closed(stream: &TcpStream) -> bool {
     poll(&mut fds, Some(&at_once)).is_ok_and(|closed| closed > 0)
 }
 
-/// Copies one stream to another, calling `pass` before each write. `pass` can block, and so also
-/// delays EOF.
+/// Copies one stream to another, calling `pass` before each write. `pass` may block, which also
+/// delays the forwarding of EOF.
 fn pump(mut from: &TcpStream, mut to: &TcpStream, mut pass: impl FnMut(&[u8]) -> Option<()>) {
     let mut buffer = vec![0; 1 << 16];
     let mut copy = || -> io::Result<bool> {

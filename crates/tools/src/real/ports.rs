@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use crate::real::RealError;
 
-/// The range for client ports. It keeps the bus ports, which are 10000 higher, below the usual
-/// ephemeral range.
+/// The range of client ports. It is chosen so that the bus ports, which are 10000 higher, stay
+/// below the usual ephemeral port range.
 const PORTS: Range<u16> = 11_000..22_768;
 /// The distance from a server's client port to its cluster bus port.
 pub const BUS_OFFSET: u16 = 10_000;

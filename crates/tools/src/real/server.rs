@@ -24,7 +24,8 @@ pub(crate) const CRASH_REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 const LAST_LINES: usize = 6;
 /// The name of the log file in a server's directory.
 pub const LOG: &str = "redis.log";
-/// The file that captures stdout and stderr, where errors go before the log is open.
+/// The file that captures stdout and stderr. The server prints errors there before it has opened
+/// its log.
 const OUTPUT_FILE: &str = "printed.txt";
 
 /// A real server and its data directory. The process is killed on drop.
@@ -40,11 +41,11 @@ pub struct Server {
 }
 
 impl Server {
-    /// Creates the server's directory and writes `config` to its redis.conf, without starting it.
-    /// `settings` are extra command-line arguments, such as `--hz 50`.
+    /// Creates the server's directory and writes `config` to its redis.conf. The server is not
+    /// started. `settings` are extra command-line arguments, such as `--hz 50`.
     ///
     /// # Errors
-    /// If the file cannot be written.
+    /// Fails if the file cannot be written.
     pub fn new(
         program: &Path,
         directory: PathBuf,
@@ -92,7 +93,7 @@ impl Server {
     /// Spawns the process without waiting for it to become ready.
     ///
     /// # Errors
-    /// If the program cannot be run.
+    /// Fails if the program cannot be run.
     pub fn launch(&mut self, group: &ProcessGroup) -> Result<(), RealError> {
         let cannot = |cause| RealError::CannotRun { program: self.program.clone(), cause };
         let printed = File::create(self.file(OUTPUT_FILE)).map_err(cannot)?;

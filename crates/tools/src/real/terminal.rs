@@ -33,8 +33,8 @@ struct Collected {
 }
 
 impl TerminalProgram {
-    /// Spawns a program on a new pseudo-terminal. With `is_piped`, stdout goes to a pipe, and the
-    /// terminal shows only stderr and echoed input.
+    /// Spawns a program on a new pseudo-terminal. If `is_piped` is true, stdout goes to a pipe, and
+    /// the terminal shows only stderr and echoed input.
     ///
     /// # Errors
     /// Fails if the terminal cannot be opened or the program cannot be run.

@@ -33,7 +33,7 @@ impl AddressBook {
         self.real.address(node).port()
     }
 
-    /// Translates the address of a node of the scenario.
+    /// Translates a node's address in the scenario to its real address.
     pub(super) fn to_real(&self, address: SocketAddr) -> Option<SocketAddr> {
         Some(self.real.address(self.scenario.at(address)?))
     }

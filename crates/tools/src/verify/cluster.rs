@@ -56,7 +56,7 @@ pub(super) struct RealCluster<'a> {
     phases: Vec<(ProcessStatus, Instant)>,
     /// Snapshots taken just before each pause, since a paused node cannot be queried.
     paused: BTreeMap<NodeNo, NodeSnapshot>,
-    // Declared after `servers`, so that they are killed before their directory is removed.
+    // Declared after `servers`, so that the servers are killed before their directory is removed.
     pub(super) group: ProcessGroup,
 }
 
@@ -262,9 +262,10 @@ impl<'a> RealCluster<'a> {
 struct InitialTexts {
     /// The redis.conf as written in the scenario.
     shown: String,
-    /// The redis.conf written to disk, without the directives that the run sets itself.
+    /// The redis.conf written to disk. It omits the directives that are set automatically for each
+    /// run.
     written: String,
-    /// Whether nodes.conf is at most a stub that sets the node's ID.
+    /// True if nodes.conf is either absent or just a stub that sets the node's ID.
     has_id_only: bool,
 }
 
@@ -327,7 +328,8 @@ impl InitialFiles {
         }
     }
 
-    /// Returns the node's redis.conf without the directives that the run sets itself.
+    /// Returns the node's redis.conf without the directives that are set automatically for each
+    /// run.
     fn config(&self, node: NodeNo) -> String {
         let lines = self.0.config_lines(node).iter().filter(|line| !is_set_by_the_run(line));
         lines.map(|line| format!("{line}\n")).collect()

@@ -75,7 +75,7 @@ impl Comparison {
         took: Duration,
     ) -> Comparison {
         let ended = ended(real, simulated);
-        // Failed runs have incomplete output, so only use them if no run completed.
+        // Failed runs have incomplete output, so they are only used if no run completed.
         let is_complete = |run: &&Evidence| run.ending == Ending::Done;
         let [real_whole, simulated_whole] = [real, simulated].map(|runs| {
             let whole: Vec<&Evidence> = runs.iter().filter(is_complete).collect();

@@ -257,8 +257,8 @@ impl Mask<'_> {
         mask_numbers(&self.with_names(line), 0)
     }
 
-    /// Replaces node IDs with node names, including IDs that redis-cli has abbreviated to eight
-    /// digits.
+    /// Replaces node IDs with node names. This also handles IDs that redis-cli has abbreviated to
+    /// eight digits.
     fn with_names(&self, line: &str) -> String {
         let is_digit = |c: char| c.is_ascii_digit() || ('a'..='f').contains(&c);
         let mut masked = String::new();
@@ -287,7 +287,8 @@ impl Mask<'_> {
     }
 }
 
-/// Replaces every number of at least `min` with `N`, except in node names and addresses.
+/// Replaces every number greater than or equal to `min` with `N`, except in node names and
+/// addresses.
 fn mask_numbers(line: &str, min: u64) -> String {
     let masked = line.split(' ').map(|word| match is_address(word) {
         true => word.to_owned(),

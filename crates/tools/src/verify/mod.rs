@@ -89,7 +89,7 @@ impl Verification<'_> {
     /// Like [`compare`](Self::compare), with the simulated seeds starting at `first`.
     ///
     /// # Errors
-    /// If the real servers cannot be used.
+    /// Fails if the real servers cannot be started or controlled.
     pub fn compare_from(
         &self,
         first: Seed,
@@ -110,7 +110,7 @@ impl Verification<'_> {
     }
 
     /// Estimates how many real runs violate an invariant, by comparing them with simulated runs
-    /// that do.
+    /// that violate it.
     pub fn sightings(&self, of: Invariant) -> Result<RealReproduction, RealError> {
         let (violating, passing) = self.simulated_runs(Seed(1), &[], Some(of));
         if violating.len() < SEEDS_MIN {
@@ -204,8 +204,8 @@ fn simulated(
     seed: Seed,
     invariant: Option<Invariant>,
 ) -> (Evidence, bool) {
-    // Gossip timestamps have a resolution of one second, and a real run starts at an arbitrary
-    // point within a second, so randomise the start time.
+    // Randomise the start time. Gossip timestamps have a resolution of one second, and a real run
+    // starts at an arbitrary point within a second.
     let mut plan = plan.clone();
     let offset = seed.stream(Purpose::Script, u64::MAX, 0).span(Span::ZERO, Span::secs(1));
     plan.header.start = plan.header.start + offset;

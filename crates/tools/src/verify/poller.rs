@@ -1,6 +1,6 @@
 //! Polls real nodes and converts their state changes into the same
-//! [records](sim_engine::world::observe) that simulated nodes emit, so that the measures of
-//! `sim sweep` work for both.
+//! [records](sim_engine::world::observe) that simulated nodes emit. This allows the measures of
+//! `sim sweep` to be used for both real and simulated nodes.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};

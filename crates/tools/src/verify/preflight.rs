@@ -1,6 +1,7 @@
 //! Checks a whole scenario against the [`Allowlist`] before any process starts.
 //!
-//! The check is a dry run: it translates addresses as a real run does, with placeholder ports.
+//! The check is a dry run. It translates addresses in the same way as a real run, but uses
+//! placeholder ports.
 
 use std::collections::BTreeMap;
 
@@ -38,8 +39,8 @@ pub(super) fn not_allowed(plan: &Plan) -> Vec<Diagnostic> {
     run.found
 }
 
-/// Returns an error for each address outside the scenario's cluster that simulated nodes would
-/// gossip to a real server.
+/// Returns an error for each address that is outside the scenario's cluster and that simulated
+/// nodes would pass on to a real server through gossip.
 #[must_use]
 pub fn foreign_addresses(plan: &Plan) -> Vec<Diagnostic> {
     let allowlist = Allowlist::new(plan.nodes.iter().map(|node| node.address));

@@ -14,12 +14,13 @@ pub enum Significance {
     TooFewRuns,
 }
 
-/// The minimum number of simulated runs for a single real run to be significant.
+/// The minimum number of simulated runs needed to detect a significant difference from a single
+/// real run.
 pub const SEEDS_MIN: usize = 50;
 /// The minimum sample size for comparing distributions.
 const RUNS_MIN: usize = 8;
-/// The significance level for a line's frequency. It is strict because each comparison tests many
-/// lines.
+/// The significance level for comparing how often a line occurs. It is strict because each
+/// comparison tests many lines.
 const LINE_ALPHA: f64 = 0.000_1;
 /// The significance level for a line that appears in all simulated runs or in none.
 const UNANIMOUS_LINE_ALPHA: f64 = 0.01;
@@ -28,8 +29,8 @@ const KS_CRITICAL_VALUE: f64 = 1.95;
 /// Timing differences below this are attributed to scheduling and the polling interval.
 const JITTER: Span = Span::millis(40);
 
-/// Compares `real` occurrences in `runs` real runs with `simulated` occurrences in `all` simulated
-/// runs, using a binomial test.
+/// Uses a binomial test to compare how often something occurred in real and simulated runs. It
+/// occurred in `real` out of `runs` real runs, and in `simulated` out of `all` simulated runs.
 #[must_use]
 pub fn share(real: usize, runs: usize, simulated: usize, all: usize) -> Significance {
     let chance = (simulated as f64 + 0.5) / (all as f64 + 1.0);

@@ -15,7 +15,7 @@ use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, WorkloadClien
 use sim_store::resp::{Args, args};
 use sim_store::time::{EventId, Time};
 
-/// A [`Transport`] over TCP. Its time is the wall-clock time since the start of the script.
+/// A [`Transport`] over TCP. Its clock measures the wall-clock time since the start of the script.
 #[derive(Debug)]
 pub(super) struct Sockets {
     begun: Instant,
@@ -48,8 +48,8 @@ impl Sockets {
         Sockets { begun, addresses, allowlist, translates, sockets, opened: 0, refusal: None }
     }
 
-    /// Waits until a socket is ready or until `time`, for at most [`POLL_INTERVAL`], then performs any
-    /// pending I/O.
+    /// Waits until a socket is ready or `time` is reached, then performs any pending I/O. The wait
+    /// never exceeds [`POLL_INTERVAL`].
     pub(super) fn poll(&mut self, time: Time) {
         let timeout = Duration::from_micros(time.0.saturating_sub(self.now().0)).min(POLL_INTERVAL);
         let open = self.sockets.values().filter_map(|socket| socket.connection.as_ref());

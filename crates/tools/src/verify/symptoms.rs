@@ -1,8 +1,8 @@
 //! Infers invariant violations on real servers from their logs and final state.
 //!
 //! The invariant checker cannot inspect real servers. Instead, simulated runs with and without the
-//! violation are compared to find the lines that indicate it, and the real runs are searched for
-//! those lines.
+//! violation are compared to find the output lines that indicate the violation. The real runs are
+//! then searched for those lines.
 
 use std::collections::BTreeMap;
 
@@ -12,20 +12,21 @@ use sim_store::rules::majority;
 /// An estimate of how often real servers violate an invariant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RealReproduction {
-    /// Only this many simulated runs violate the invariant, which is too few to identify its
-    /// symptoms.
+    /// Too few simulated runs violate the invariant to identify its symptoms. The value is the
+    /// number of violating runs.
     TooRare(usize),
     /// Runs with and without the violation are indistinguishable from the outside.
     NoSign,
     /// The number of real runs that show the symptoms, and the total number of real runs.
     Seen(usize, usize),
-    /// Nearly all simulated runs violate the invariant, so there is no baseline. Holds the number
-    /// of real runs with the same final state, and the total.
+    /// Nearly all simulated runs violate the invariant, so there is no baseline to compare with.
+    /// The values are the number of real runs that ended in the same state as the violating runs,
+    /// and the total number of real runs.
     EndedAlike(usize, usize),
 }
 
-/// The minimum difference in frequency between violating and passing runs for a line to count as a
-/// symptom.
+/// A line counts as a symptom if its frequency differs by at least this much between violating and
+/// passing runs.
 const MIN_FREQUENCY_GAP: f64 = 0.8;
 /// The minimum number of passing runs needed for a baseline.
 const MIN_PASSING_RUNS: usize = 10;
@@ -71,8 +72,8 @@ impl<'a> Symptoms<'a> {
         (!lines.is_empty()).then_some(Symptoms { lines, are_distinctive })
     }
 
-    /// Returns true if `run` matches a majority of the lines, or all of them if there was no
-    /// baseline.
+    /// Returns true if `run` shows a majority of the symptoms. If there was no baseline, it must
+    /// show all of them.
     pub(super) fn matches(&self, run: &Evidence) -> bool {
         let has = |topic: &Topic, line: &str| {
             run.said.get(topic).is_some_and(|lines| lines.contains(line))

@@ -66,7 +66,7 @@ impl RealTerminal {
     pub(super) fn poll(&mut self, now: Time) -> Result<(), NotAllowed> {
         self.is_running = self.program.exit_code().is_none() && self.unanswered.is_none();
         let shown = self.program.screen_text();
-        // An argument is read without a prompt.
+        // redis-cli does not print a prompt when it reads an argument from stdin.
         let wants_input = self.cli.reads_argument() && self.awaits_end
             || shown.len() > self.answered && is_prompt(&shown, self.cli.is_session());
         if !self.is_running || !wants_input {

@@ -1,5 +1,5 @@
-//! The parts of a scenario that real servers cannot run: faults that only the simulator can inject, and input that
-//! the allow-list refuses.
+//! Finds the parts of a scenario that cannot run on real servers. These are faults that only the
+//! simulator can inject, and input that the allowlist refuses.
 
 use crate::verify::preflight::not_allowed;
 use sim_engine::world::Fault;
@@ -33,7 +33,7 @@ pub fn impossible(plan: &Plan) -> Vec<Diagnostic> {
         found.push(refused("clock-offset", whole_file, label));
     }
     found.extend(not_allowed(plan));
-    // A repeated step or a shared directive is reported once.
+    // Report a repeated step or a shared directive only once.
     found.sort_by_key(|diagnostic| diagnostic.span.start);
     found.dedup_by(|later, first| later.span == first.span && !first.span.is_empty());
     found

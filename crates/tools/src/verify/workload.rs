@@ -124,11 +124,12 @@ struct AuditReader {
 impl AuditReader {
     /// Returns a key's counter value or list length, or `None` if no node can provide it.
     fn count(&mut self, key: &str, command: Write) -> Option<i64> {
-        // Try every node, since one that was removed or reset cannot redirect to the owner.
+        // Try every node, since a node that was removed or reset cannot redirect to the key's
+        // owner.
         self.ports.clone().into_iter().find_map(|port| self.count_from(port, key, command))
     }
 
-    /// Reads a key starting at `port`, making at most eight requests to follow redirects.
+    /// Reads a key from the node at `port`, following redirects. Gives up after eight requests.
     fn count_from(&mut self, mut port: u16, key: &str, command: Write) -> Option<i64> {
         for _ in 0..8 {
             if !self.ports.contains(&port) {

@@ -72,8 +72,8 @@ pub enum Advice {
         outage: SortedSample<Span>,
         lost: SortedSample<u64>,
     },
-    /// Rebalance slots onto the empty masters so that they can vote. Holds the node to pass to
-    /// `redis-cli --cluster rebalance`.
+    /// Rebalance slots onto the empty masters so that they can vote. The value is the node to pass
+    /// to `redis-cli --cluster rebalance`.
     SpreadSlots(NodeNo),
     /// Run CLUSTER FAILOVER on these replicas in advance, to spread the masters over more hosts.
     MoveMasters(Vec<NodeNo>),
@@ -101,7 +101,8 @@ struct Advisor<'a> {
     untested: RefCell<Vec<Rejected>>,
 }
 
-/// Returns the advice in reading order, and the errors of the mitigations that could not be tested.
+/// Returns the advice in display order, and the errors from any mitigations that could not be
+/// tested.
 pub(super) fn of(
     question: &WhatifQuestion<'_>,
     bench: &TrialRunner<'_>,
@@ -113,8 +114,8 @@ pub(super) fn of(
         FaultOutcome::Stuck(Reason::NoMajority { left, of }) => {
             let take_over = advisor.take_over(*left, *of);
             let start = if take_over.is_some() { advisor.do_not_start() } else { advisor.start() };
-            // If some masters are empty, rebalancing is the fix: a failover would only move the
-            // weak point.
+            // If some masters are empty, suggest rebalancing. A failover would only move the single
+            // point of failure elsewhere.
             match advisor.spread_slots() {
                 Some(spread) => vec![take_over, start, Some(spread)],
                 None => vec![take_over, start, first(), advisor.move_masters(*of)],
@@ -160,14 +161,15 @@ impl Advisor<'_> {
         !self.is_down(node) && !self.plan().nodes[node.index()].config.replica_no_failover
     }
 
-    /// Returns the best running replica to promote, preferring one with automatic failover enabled.
+    /// Returns the best running replica to promote. Replicas with automatic failover enabled are
+    /// preferred.
     fn promotion_candidate(&self, master: &FormedMaster) -> Option<NodeNo> {
         let mut left = master.replicas.iter().copied().filter(|&replica| !self.is_down(replica));
         left.clone().find(|&replica| self.may_take_over(replica)).or_else(|| left.next())
     }
 
     /// Simulates the fault with a mitigation. Returns `None` if a run fails or the scenario is
-    /// invalid; the latter is recorded in `untested`.
+    /// invalid. If the scenario is invalid, the error is recorded in `untested`.
     fn attempt(&self, change: &Mitigation) -> Option<Trial> {
         self.attempt_on(self.question, change)
     }

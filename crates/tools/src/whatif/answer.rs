@@ -9,8 +9,8 @@ use sim_scenario::plan::Plan;
 use sim_store::rules::majority;
 use sim_store::time::Span;
 
-/// The smallest difference between two outages that is not noise. Clients wait up to a second
-/// before retrying.
+/// Two outages that differ by less than this are considered equally long, because clients wait up
+/// to a second before retrying.
 const OUTAGE_TOLERANCE: Span = Span::secs(1);
 
 /// The result of a what-if analysis.
@@ -19,25 +19,26 @@ pub struct Answer {
     pub plan: Plan,
     pub trial: Trial,
     pub verdict: FaultOutcome,
-    /// The indices of the masters that were hit directly: they are down at the end, were replaced,
-    /// or had a longer outage than the others.
+    /// The indices of the masters that were hit directly. A master counts as hit if it is down at
+    /// the end, was replaced, or had a longer outage than the other masters.
     pub hit: Vec<usize>,
     /// The indices of the remaining masters that own slots.
     pub others: Vec<usize>,
     /// The mitigations that were tested, in display order.
     pub advice: Vec<Advice>,
-    /// The errors of the mitigations that could not be tested, because their scenario is invalid.
+    /// The errors from mitigations that could not be tested because their scenario is invalid.
     pub untested: Vec<Rejected>,
     /// The nodes that are not running at the end.
     pub down: Vec<NodeNo>,
-    /// The nodes that the fault stops or pauses, even temporarily, and those that were already
-    /// down.
+    /// The nodes that are stopped or paused by the fault, even temporarily, plus the nodes that
+    /// were already down.
     pub away: Vec<NodeNo>,
-    /// The time from the first fault until the last one ends, or `None` if that is zero.
+    /// The time from the start of the first fault to the end of the last fault, or `None` if this
+    /// time is zero.
     pub lasts: Option<Span>,
     /// Whether the faults do nothing but terminate processes.
     pub only_kills: bool,
-    /// The assumed duration of a partition for which the user gave none.
+    /// The assumed duration of a partition, if the user did not specify one.
     pub cut: Option<Span>,
 }
 
@@ -48,8 +49,8 @@ impl Answer {
         faults::targets_only_down_nodes(&self.plan)
     }
 
-    /// Groups the affected masters by similar outage duration. Returns a single group if there
-    /// would be more than three.
+    /// Groups the affected masters by similar outage duration. If this would produce more than
+    /// three groups, returns a single group instead.
     #[must_use]
     pub fn outage_groups(&self) -> Vec<Vec<usize>> {
         const GROUPS_MAX: usize = 3;
@@ -114,9 +115,9 @@ impl WhatifQuestion<'_> {
     }
 }
 
-/// Splits the masters with slots into those hit directly and the rest. CLUSTERDOWN affects all
-/// shards equally, so a surviving master only counts as hit if its outage is longer than the shared
-/// one.
+/// Splits the slot-owning masters into those that were hit directly and the rest. CLUSTERDOWN
+/// affects all shards equally, so a surviving master only counts as hit if its outage is longer
+/// than the cluster-wide outage.
 fn hit(plan: &Plan, trial: &Trial) -> (Vec<usize>, Vec<usize>) {
     let shards = || (0..plan.masters.len()).filter(|&shard| !plan.masters[shard].slots.is_empty());
     let is_gone = |shard: usize| {

@@ -9,7 +9,7 @@ use sim_store::time::Span;
 /// The source name that error messages show for a fault.
 pub(super) const FAULT: &str = "the fault";
 
-/// The timing of the faults, relative to the first one.
+/// The timing of the faults, relative to the start of the first fault.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Extent {
     /// The time at which the last fault starts.
@@ -97,8 +97,8 @@ pub(super) fn could_be_planned(plan: &Plan) -> bool {
     })
 }
 
-/// Groups command-line arguments into faults. An unquoted `kill host 10.0.0.5` is joined into a
-/// single fault, provided that no later argument starts a step.
+/// Groups command-line arguments into faults. Unquoted words such as `kill host 10.0.0.5` are
+/// joined into a single fault, unless a later argument is itself the start of a step.
 #[must_use]
 pub fn as_typed(words: &[String]) -> Vec<String> {
     let begins_a_step = |word: &String| {

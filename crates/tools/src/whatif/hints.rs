@@ -1,4 +1,5 @@
-//! Adds hints to errors in a fault, for users who do not know the scenario syntax.
+//! Adds hints to the error messages for invalid faults, to help users who do not know the scenario
+//! syntax.
 
 use crate::whatif::WhatifQuestion;
 use crate::whatif::faults::FAULT;
@@ -25,7 +26,8 @@ const FAULTS: [&str; 10] = [
 /// The words that can follow `each`.
 const GROUPS: [&str; 3] = ["host", "zone", "master"];
 
-/// Replaces the generic hints on errors in a fault with hints specific to `sim whatif`.
+/// Replaces the generic hints in the errors for an invalid fault with hints specific to
+/// `sim whatif`.
 pub(super) fn add_hints(
     question: &WhatifQuestion<'_>,
     mut rejected: Box<Rejected>,

@@ -34,8 +34,8 @@ pub(super) struct RunObservation {
 /// The availability of one master's slots after the fault.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct ShardOutcome {
-    /// The duration of the longest outage and its start relative to the fault, or `None` if there
-    /// was no outage.
+    /// The duration of the longest outage, and its start time relative to the fault. This is `None`
+    /// if there was no outage.
     pub(super) outage: Option<(Span, Span)>,
     /// The time from the fault to the end of the last outage.
     pub(super) recovered_after: Span,

@@ -14,8 +14,8 @@ use sim_scenario::{FileSource, Files};
 use sim_store::time::Span;
 
 const SETTINGS: &str = "the settings";
-/// The warm-up time before the fault. It is randomised so that the fault hits at any point in the
-/// nodes' cron cycles.
+/// The warm-up time before the fault. It is randomised so that the fault can occur at any point in
+/// the nodes' cron cycles.
 const WARM_UP: SpanRange = SpanRange { low: Span::secs(5), high: Span::secs(7) };
 /// The virtual time limit, which is generous because a fault may last for days.
 const LIMIT: &str = "720h";
@@ -72,7 +72,7 @@ impl WhatifQuestion<'_> {
     /// Returns the scenario without the faults, reading its files from `files`.
     ///
     /// # Errors
-    /// Returns the errors in the settings and in the redis.conf.
+    /// Fails if the settings or the redis.conf are invalid.
     pub fn settings(&self, files: &dyn FileSource) -> Result<Plan, Box<Rejected>> {
         self.load(&[], files)
     }
@@ -120,7 +120,8 @@ impl WhatifQuestion<'_> {
             zones.push_str(&format!("{} = [{}]\n", quoted(zone), hosts.join(", ")));
         }
         let zones = if zones.is_empty() { zones } else { format!("[cluster.zone-hosts]\n{zones}") };
-        // Retries are disabled below: they take time and show nothing that the next write does not.
+        // Retries are disabled below. They take time, and the next write reveals an outage just as
+        // well as a retry would.
         let clients = CLIENTS.min(self.rate);
         let rate = (self.rate + clients / 2) / clients;
         format!(
@@ -146,8 +147,9 @@ impl WhatifQuestion<'_> {
     }
 }
 
-/// Removes nodes that are already down from the faults, since a fault may target a whole host.
-/// Returns `None` if nothing was removed or the script has other errors.
+/// Removes the nodes that are already down from the targets of each fault. This is needed because a
+/// fault may target a whole host. Returns `None` if nothing was removed or the script has other
+/// errors.
 fn without_down_nodes(mut script: ScriptBuilder) -> Option<Plan> {
     script.plan.strict = false;
     let mut plan = script.finish().ok()?;

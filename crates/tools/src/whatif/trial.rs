@@ -111,8 +111,8 @@ impl Trial {
         self.observations.iter().map(|run| run.lost).collect()
     }
 
-    /// Returns the time from the mitigation until all of `shards` were available, for the runs in
-    /// which they recovered.
+    /// Returns the time from the mitigation until all of `shards` were available. Runs in which the
+    /// shards did not recover are omitted.
     #[must_use]
     pub fn mitigated_after(&self, shards: &[usize]) -> SortedSample<Span> {
         let each = self.observations.iter().filter_map(|run| {
@@ -129,8 +129,8 @@ impl Trial {
         shards.iter().all(|&shard| self.outcomes(shard).all(|fate| fate.served))
     }
 
-    /// Returns the longest outage among `shards` in each run. An outage without recovery lasts
-    /// until the end of the run.
+    /// Returns the longest outage among `shards` in each run. If a shard never recovers, its outage
+    /// is counted until the end of the run.
     #[must_use]
     pub fn outage(&self, shards: &[usize]) -> SortedSample<Span> {
         self.longest(shards, |(lasted, _)| lasted)

@@ -14,7 +14,7 @@ pub enum FaultOutcome {
     Unnoticed,
     /// All slots become available again in every run.
     Recovers,
-    /// The cluster recovers in only this many runs.
+    /// The cluster recovers in only some of the runs. The value is the number of those runs.
     Sometimes(usize),
     /// Some slots stay unavailable until an operator intervenes.
     Stuck(Reason),

@@ -8,7 +8,7 @@ use sim_store::time::Span;
 
 /// An upper bound on the time until a new server accepts connections.
 const STARTED: Span = Span::millis(100);
-/// The time allowed for `add-node` to finish and for all nodes to learn of the new one.
+/// The time allowed for `add-node` to finish and for all nodes to learn about the new node.
 const JOINED: Span = Span::secs(2);
 /// The time allowed for `del-node`, which sends several requests to every node.
 const FORGOTTEN: Span = Span::secs(4);
@@ -46,8 +46,8 @@ impl ScheduleBuilder<'_> {
         Some(node)
     }
 
-    /// Removes a replica, or an added master after moving its slots back. The last live node of a
-    /// shard is never removed.
+    /// Removes a replica, or a master that was added earlier. A master's slots are moved back
+    /// first. The last live node of a shard is never removed.
     pub(super) fn remove_node(&mut self) {
         if self.in_maintenance() {
             return;

@@ -1,9 +1,9 @@
 //! Generates a test case from a seed.
 //!
-//! Each seed first enables a random subset of the fault kinds (swarm testing), so some test cases
-//! concentrate on a single kind. Most bugs need an admin command and a failure to hit the same
-//! shard within a second, so half of the steps closely follow the previous step and target its
-//! shard.
+//! For each seed, a random subset of the fault kinds is enabled first (swarm testing), so some test
+//! cases concentrate on a single kind. Most bugs only occur if an admin command and a failure hit
+//! the same shard within a second. For this reason, half of the steps closely follow the previous
+//! step and target the same shard.
 
 mod concurrent_elections;
 mod members;
@@ -41,13 +41,15 @@ pub(super) const TIMEOUT: &str = "cluster-node-timeout";
 /// The largest supported cluster. Beyond this size a single test case takes hours.
 const NODES_MAX: u64 = 1_000;
 
-/// The longest supported node timeout. Beyond this a test case takes hours to converge.
+/// The longest supported node timeout. With a longer timeout, a single test case takes hours to
+/// converge.
 pub(super) const TIMEOUT_MAX: Span = Span::secs(600);
 
 /// The default version when neither the profile nor the scenario specifies one.
 pub(super) const OLDEST: &str = "6.2.3";
 
-/// The number of workload keys, chosen so that every shard has some and each is written repeatedly.
+/// The number of workload keys. It is chosen so that every shard holds some keys and each key is
+/// written repeatedly.
 const KEYS: u32 = 100;
 
 const CLIENTS: &str = "writers";
@@ -111,8 +113,8 @@ impl BaseScenario {
         given.or(own.map(|own| own.name)).unwrap_or(OLDEST)
     }
 
-    /// Returns the possible upgrades. A generated cluster may start from an older version, but a
-    /// user's scenario may have settings that require its own version.
+    /// Returns the possible upgrades. A generated cluster may start from an older version. A user's
+    /// scenario must start from its own version, because its settings may require that version.
     fn upgrades(&self, version: Option<&str>, is_generated: bool) -> Vec<Upgrade> {
         let version = self.version(version);
         let mut upgrades = Upgrade::of(version);
@@ -160,7 +162,8 @@ impl TestCase {
         script.finish()
     }
 
-    /// Returns the scenario to print or save. If the test case is invalid, loading it reports why.
+    /// Returns the scenario to print or save. If the test case is invalid, the error is reported
+    /// when the scenario is loaded.
     pub(super) fn into_file(self) -> ScenarioFile {
         let TestCase { mut settings, steps } = self;
         if let Ok(Plan { roster, .. }) = sim_scenario::load_settings(settings.clone()) {
@@ -192,8 +195,8 @@ pub(super) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     steps.sort_by_key(|step| step.after);
     let quiet_period = profile.rest.max(base.timeout.times(8));
     let mut file = base.file;
-    // The overhead outside the script is shorter than the final quiet period, so reserve that
-    // period twice.
+    // The run also spends some time outside the script. That time is shorter than the final quiet
+    // period, so reserving the quiet period twice is enough.
     raise_time_limit(&mut file, end + quiet_period.times(2));
     file.title = Some(Located::new(format!("Plan {}", seed.0)));
     file.seed = Some(Located::new(seed.0));
@@ -261,8 +264,8 @@ fn pick(rng: &mut SmallStream, count: usize) -> usize {
     rng.below(count as u32) as usize
 }
 
-/// Picks about a third of the enabled fault kinds, and at least one. Each kind is repeated
-/// according to its weight, so that a uniform pick from the result is weighted.
+/// Picks about a third of the enabled fault kinds, but at least one. Each kind is repeated in the
+/// result according to its weight, so that sampling uniformly from the result respects the weights.
 fn pick_kinds(profile: &Profile, can_move_slots: bool, rng: &mut SmallStream) -> Vec<FaultKind> {
     let mut all: Vec<(FaultKind, u32)> = FaultKind::all()
         .map(|kind| (kind, profile.weight(kind)))

@@ -26,7 +26,8 @@ pub(super) enum MoveCommand {
     Export,
 }
 
-/// The migration states in which the target and the source, respectively, can be crashed.
+/// The migration states in which a crash can be injected, first for the target and then for the
+/// source.
 type States = [&'static [&'static str]; 2];
 
 impl MoveCommand {

@@ -22,7 +22,8 @@ pub(super) struct CaseNodes {
     pub(super) replicas: u32,
     /// The ports used by the scenario's `[[node]]` tables.
     taken: Vec<u32>,
-    /// The number of scenario nodes outside the cluster. Added nodes follow them in the roster.
+    /// The number of nodes in the scenario that are not part of the cluster. In the roster, added
+    /// nodes come after these nodes.
     outsiders: u32,
     added: Vec<AddedNode>,
     removed: Vec<u32>,
@@ -145,13 +146,14 @@ impl CaseNodes {
     }
 }
 
-/// Returns true if a `[[node]]` table adds a node, instead of configuring one of `[cluster]`.
+/// Returns true if a `[[node]]` table adds a separate node instead of configuring a member of
+/// `[cluster]`.
 pub(in crate::fuzz) fn is_outsider(node: &Located<NodeTable>) -> bool {
     !node.value.member.as_ref().is_some_and(|is| is.value)
 }
 
-/// Returns the ID for a node added at `port`. It starts with the port, so it is easy to spot in
-/// logs.
+/// Returns the ID for a node added at `port`. The ID starts with the port number so that it is easy
+/// to spot in logs.
 pub(in crate::fuzz) fn id(port: u32) -> String {
     format!("{port:0<40}")
 }

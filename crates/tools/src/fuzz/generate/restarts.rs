@@ -18,7 +18,8 @@ pub(super) struct Upgrade {
 const FILES_DIVERGE_FROM_VALKEY: Since = Since::redis(7, 4);
 
 impl Upgrade {
-    /// Returns the upgrades from `version`, or the upgrades to it if it is the newest.
+    /// Returns the possible upgrades from `version`. If `version` is the newest version, returns
+    /// the upgrades to it instead.
     pub(super) fn of(version: &str) -> Vec<Upgrade> {
         let names = Version::ALL.map(|(name, _)| name);
         let all = names.into_iter().flat_map(|from| names.map(|to| Upgrade { from, to }));
@@ -41,8 +42,8 @@ impl Upgrade {
 }
 
 impl ScheduleBuilder<'_> {
-    /// Restarts all nodes, either replicas first or in random order. With replicas first, each
-    /// master may also be failed over before its restart.
+    /// Restarts all nodes, either starting with the replicas or in random order. If the replicas go
+    /// first, each master may also be failed over before it is restarted.
     pub(super) fn rolling_restart(&mut self) {
         if self.in_maintenance() {
             return;

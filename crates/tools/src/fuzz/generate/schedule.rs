@@ -29,7 +29,8 @@ const TYPES: [MessageType; 8] = [Ping, Pong, Pong, Fail, AuthRequest, AuthAck, U
 /// The delay between consecutive actions of one fault.
 pub(super) const ACTION_GAP: Span = Span::millis(20);
 
-/// The time for gossip to spread a new node or a role change to the whole cluster.
+/// The time it takes for the whole cluster to learn about a new node or a role change through
+/// gossip.
 const GOSSIP_TIME: Span = Span::secs(4);
 
 /// Returns the number of requests that `redis-cli` sends before a reshard opens its first slot: one
@@ -50,7 +51,7 @@ pub(super) struct ScheduleBuilder<'a> {
     pub(super) end: Span,
     /// The shard targeted by the most recent fault.
     pub(super) shard: u32,
-    /// The permanently killed nodes and their times of death.
+    /// The nodes that were killed permanently, and the time at which each was killed.
     dead: Vec<(u32, Span)>,
     dead_max: u32,
     /// The end of the current maintenance operation (adding, removing or restarting nodes).
@@ -61,8 +62,8 @@ pub(super) struct ScheduleBuilder<'a> {
     pub(super) upgrade: Option<Upgrade>,
     /// The command for atomic slot migration, or `None` if the version lacks it.
     pub(super) moves: Option<MoveCommand>,
-    /// Whether the test case uses atomic slot migration. That rules out an upgrade, since the older
-    /// version might not support it.
+    /// Whether the test case uses atomic slot migration. If so, it cannot also include an upgrade,
+    /// since the older version might not support atomic slot migration.
     pub(super) moves_slots: bool,
     pub(super) rivals: Option<RivalPicker>,
 }
@@ -195,7 +196,8 @@ impl ScheduleBuilder<'_> {
         self.now < self.maintained_until
     }
 
-    /// Starts a maintenance operation, and blocks the next one until gossip has spread the result.
+    /// Starts a maintenance operation. No other operation can start until the result has spread
+    /// through gossip.
     pub(super) fn start_maintenance(&mut self, time: Span) {
         self.maintained_until = self.now + time + GOSSIP_TIME;
         self.extend_by(time);
@@ -329,8 +331,8 @@ impl ScheduleBuilder<'_> {
         }
     }
 
-    /// Returns true if the cluster can survive losing `node` permanently. Liveness invariants say
-    /// nothing about a cluster that cannot recover.
+    /// Returns true if the cluster can survive losing `node` permanently. Checking liveness
+    /// invariants is pointless if the cluster cannot recover.
     fn may_die(&self, node: u32) -> bool {
         if self.dead.len() >= self.dead_max as usize || self.is_dead(node) {
             return false;
@@ -354,8 +356,8 @@ impl ScheduleBuilder<'_> {
         self.dead.iter().any(|(dead, _)| *dead == node)
     }
 
-    /// Arms a crash point. Most points are only reached during a failover, so this also kills the
-    /// shard's master. The point is disarmed later in case it is never reached.
+    /// Arms a crash point. Most crash points are only reached during a failover, so this also kills
+    /// the shard's master. The crash point is disarmed later in case it is never reached.
     fn crash_point(&mut self, node: u32, lasts: Span) {
         let (node, point) = match self.rng.below(7) {
             0 => (self.other_master(), Point::AfterVote),
@@ -389,8 +391,8 @@ impl ScheduleBuilder<'_> {
         self.emit_later(noticed + Span::secs(1), self.meet(node, other));
     }
 
-    /// Restarts another node at the address of `node`, which either takes the other node's address
-    /// or stays down.
+    /// Restarts another node at the address of `node`. Meanwhile, `node` either moves to the other
+    /// node's old address or stays down.
     fn reuse_address(&mut self, node: u32, lasts: Span) {
         let other = self.other(node);
         let is_replaced = self.may_die(node) && self.rng.below(2) == 0;
@@ -437,8 +439,8 @@ impl ScheduleBuilder<'_> {
         RedisCli::cluster_manager(command)
     }
 
-    /// Kills `redis-cli` at a random request of a reshard. Half of the time, `--cluster fix` runs
-    /// afterwards.
+    /// Starts a reshard and kills `redis-cli` after a random number of requests. Half of the time,
+    /// `--cluster fix` is run afterwards.
     fn abort_reshard(&mut self) {
         let (to, slots) = (self.other_master(), 1 + self.rng.below(3));
         // Each slot takes two SETSLOT requests to open it, one GETKEYSINSLOT, and one SETSLOT NODE

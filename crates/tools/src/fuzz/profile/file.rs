@@ -120,7 +120,7 @@ pub(super) fn write(profile: &Profile) -> String {
     toml::to_string(&file).unwrap_or_default()
 }
 
-/// Parses a duration between 1 ms, the resolution of Redis timers, and `longest`.
+/// Parses a duration that must be between 1 ms (the resolution of Redis timers) and `longest`.
 fn up_to(longest: Span, text: &str) -> Result<Span, InvalidValue> {
     let span = units::duration(text)?;
     match (Span::millis(1)..=longest).contains(&span) {
@@ -132,9 +132,9 @@ fn up_to(longest: Span, text: &str) -> Result<Span, InvalidValue> {
     }
 }
 
-/// Returns true if the file looks like it was written by `sim fuzz --out`. Features that such a
-/// file omits were added later and must stay disabled, so that its seeds generate the same test
-/// cases.
+/// Returns true if the file looks like it was written by `sim fuzz --out`. If such a file omits a
+/// feature, the feature was added after the file was written. It must stay disabled so that the
+/// same seeds still generate the same test cases.
 fn is_generated(file: &ProfileFile) -> bool {
     let has_weight =
         |kind: FaultKind| file.weights.0.iter().any(|weight| weight.name.value == kind.name());

@@ -29,7 +29,7 @@ pub struct Profile {
     pub rest: Span,
     /// The maximum number of nodes to kill permanently.
     pub dead_for_good: u32,
-    /// The percentage of manual failovers that coincide with one in another shard.
+    /// The percentage of manual failovers that coincide with a manual failover in another shard.
     pub failovers_together: u32,
     /// The server settings to randomise.
     pub settings: Vec<VariedSetting>,
@@ -97,8 +97,8 @@ impl Profile {
         Some(profile)
     }
 
-    /// Returns the default profile of the first release, which is needed to resume campaigns
-    /// started with it.
+    /// Returns the default profile of the first release. It is needed to resume campaigns that were
+    /// started with that release.
     #[must_use]
     pub fn first_default() -> Profile {
         let mut profile = Profile::default();
@@ -107,7 +107,7 @@ impl Profile {
     }
 
     /// Disables the features added after the first 0.1.0 release, so that each seed generates the
-    /// same test case as it did then.
+    /// same test case as it did in that release.
     fn disable_newer_features(&mut self) {
         self.dead_for_good = 1;
         self.failovers_together = 0;
@@ -132,7 +132,7 @@ impl Profile {
     }
 
     /// Returns the relative frequency of `kind`. Upgrades are disabled if the profile has rule
-    /// overrides, because an upgrade would discard them.
+    /// overrides, because an upgrade would discard the overrides.
     #[must_use]
     pub fn weight(&self, kind: FaultKind) -> u32 {
         match kind {

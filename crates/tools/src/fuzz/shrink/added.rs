@@ -1,4 +1,4 @@
-//! Shrinking passes that remove added nodes and reduce upgrades.
+//! Shrinking passes that remove added nodes and reduce the number of upgraded nodes.
 
 use crate::fuzz::generate::{FIRST_PORT, id_of_added, is_outsider};
 use crate::fuzz::shrink::candidate::ParsedCase;
@@ -9,8 +9,8 @@ use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_scenario::step::{Entry, Step};
 
-/// Returns candidates that remove one added node and its steps, compact the ports of the added
-/// nodes, or upgrade one node fewer.
+/// Returns candidates that each make one simplification: removing an added node and its steps,
+/// compacting the ports of the added nodes, or upgrading one fewer node.
 pub(super) fn fewer(plan: &ParsedCase) -> Vec<ParsedCase> {
     let nodes = ExtraNodes::of(&plan.settings);
     let without = nodes.indices.iter().enumerate().filter_map(|(number, &index)| {
@@ -28,7 +28,7 @@ pub(super) fn fewer(plan: &ParsedCase) -> Vec<ParsedCase> {
 struct ExtraNodes {
     /// The roster number of the first extra node.
     first: u32,
-    /// The first port after those of the cluster nodes.
+    /// The first port after the range used by the cluster nodes.
     port: u16,
     /// The indices of the extra nodes among the `[[node]]` tables.
     indices: Vec<usize>,
@@ -45,8 +45,8 @@ impl ExtraNodes {
         ExtraNodes { first, port: first_port.saturating_add(first as u16), indices: places }
     }
 
-    /// Returns a candidate whose extra nodes use the ports directly after the cluster's, or `None`
-    /// if they already do.
+    /// Returns a candidate in which the extra nodes use the ports directly after the cluster's
+    /// ports. Returns `None` if they already use those ports.
     fn compact_ports(&self, plan: &ParsedCase) -> Option<ParsedCase> {
         let mut settings = plan.settings.clone();
         for (&index, port) in self.indices.iter().zip(self.port..) {

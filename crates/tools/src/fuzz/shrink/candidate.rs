@@ -16,7 +16,8 @@ use sim_store::time::Wall;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct ParsedStep {
     written: ScriptStep,
-    /// `None` for `repeat` blocks and for steps that depend on a value computed at run time.
+    /// The parsed step. This is `None` for `repeat` blocks and for steps that depend on a value
+    /// computed at run time.
     pub(super) entry: Option<Entry>,
 }
 
@@ -37,7 +38,7 @@ impl ParsedStep {
         self
     }
 
-    /// Formats `entry` as a step, or returns `None` if no line can express it.
+    /// Formats `entry` as a step, or returns `None` if it cannot be written as a script line.
     pub(super) fn of(entry: Entry, roster: &Roster) -> Option<ParsedStep> {
         let line = entry.short_line(roster).ok()?;
         // Placeholders were parsed as literal text, so unescape their braces.
@@ -70,7 +71,7 @@ pub(super) struct ParsedCase {
 }
 
 impl ParsedCase {
-    /// Returns `None` if the scenario's settings are invalid.
+    /// Parses a scenario. Returns `None` if its settings are invalid.
     pub(super) fn new(file: &ScenarioFile) -> Option<ParsedCase> {
         let mut settings = file.clone();
         let steps = std::mem::take(&mut settings.script.value.steps);

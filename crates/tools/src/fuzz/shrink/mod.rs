@@ -14,14 +14,17 @@
 //! The passes repeat until none makes progress. Then the durations are rounded and shortened
 //! (`times`), and the passes run again.
 //!
-//! Most violations are races, so a valid simplification can lose the violation just by shifting the
-//! timing. When shrinking stalls, one more round therefore retries each candidate with up to
-//! `SEEDS` other seeds. If one succeeds, the test case adopts that seed and the loop restarts;
-//! otherwise shrinking is done, and [`cause`](super::cause) analyses the result.
+//! Most violations are races, so a valid simplification can make the violation disappear just by
+//! shifting the timing. When shrinking stalls, one more round therefore retries each candidate with
+//! up to `SEEDS` other seeds. If one of these seeds triggers the violation, the test case adopts
+//! that seed and the loop restarts. Otherwise, shrinking is done, and [`cause`](super::cause)
+//! analyses the result.
 //!
-//! A candidate must also keep the original cause: if the violation needed an injected defect or a
-//! rule override, the candidate must pass without it. Candidates run in parallel, but the first in
-//! proposal order always wins, so the result is deterministic.
+//! A candidate must also preserve the original cause. If the violation depended on an injected
+//! defect or a rule override, the candidate must pass when the defect or override is removed.
+//!
+//! Candidates run in parallel, but the first successful candidate in proposal order is always
+//! chosen, so the result is deterministic.
 
 mod added;
 mod candidate;
@@ -65,8 +68,8 @@ pub struct Shrunk {
 
 /// Shrinks `file` as far as possible while it still triggers `target`.
 ///
-/// Returns `None` if `file` does not trigger `target`, or if it has injected defects and also
-/// triggers `target` without them.
+/// Returns `None` if `file` does not trigger `target`. Also returns `None` if `file` has injected
+/// defects but triggers `target` even without them.
 #[must_use]
 pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
     let goal =
@@ -103,9 +106,9 @@ impl ShrinkGoal<'_> {
     fn shrink(self, file: ScenarioFile) -> Option<Shrunk> {
         let plan = ParsedCase::new(&file)?;
         let mut search = ShrinkSearch { plan, goal: self, proposals: 0, with_other_seeds: false };
-        // One pass can enable another, so repeat until none makes progress. Other seeds come last
-        // because they multiply the cost of each rejected candidate, and a smaller test case has
-        // fewer candidates.
+        // One pass can create opportunities for another, so repeat until no pass makes progress.
+        // Other seeds are tried last because they multiply the cost of each rejected candidate, and
+        // a smaller test case has fewer candidates.
         loop {
             while search.pass() {}
             // Rounding the durations may make more steps redundant.
@@ -124,8 +127,8 @@ impl ShrinkGoal<'_> {
         Some(Shrunk { file: plan.file(), proposals, cause, versions })
     }
 
-    /// Tries a few seeds, and returns `file` with the first one that triggers the violation,
-    /// provided that the cause is preserved.
+    /// Tries a few seeds and returns a copy of `file` with the first seed that triggers the
+    /// violation. Returns `None` if no seed does, or if the violation then has a different cause.
     fn with_some_seed(self, file: &ScenarioFile) -> Option<ScenarioFile> {
         let found = with_few_seeds(file).find(|file| self.violates(file))?;
         self.keeps_its_cause(&found).then_some(found)
@@ -143,7 +146,8 @@ impl ShrinkGoal<'_> {
                 || self.passes_without(file, trial::without_changed_rules))
     }
 
-    /// Returns true if `without` has nothing to remove, or if its result passes with a few seeds.
+    /// Returns true if `without` finds nothing to remove from `file`, or if the modified file
+    /// passes with each of a few seeds.
     fn passes_without(
         self,
         file: &ScenarioFile,
@@ -158,7 +162,7 @@ impl ShrinkGoal<'_> {
         let tried = || self.tried.lock().unwrap_or_else(PoisonError::into_inner);
         let known = tried().get(&text).copied();
         known.unwrap_or_else(|| {
-            // An invalid candidate counts as passing. `trial::breaks` also checks a full-length
+            // An invalid candidate counts as passing. `trial::violates` also checks a full-length
             // run, because that is how `sim run` will replay the result.
             let breaks = trial::read(&text)
                 .is_ok_and(|plan| trial::violates(&plan, self.target, self.until));
@@ -182,8 +186,8 @@ struct ShrinkSearch<'a> {
 }
 
 impl ShrinkSearch<'_> {
-    /// Runs every pass once, starting with those that speed up later runs the most. Returns true if
-    /// any candidate was accepted.
+    /// Runs every pass once, starting with the passes that speed up later runs the most. Returns
+    /// true if any candidate was accepted.
     fn pass(&mut self) -> bool {
         let mut is_smaller = self.accept_first(settings::without_clients(&self.plan));
         is_smaller |= self.drop_steps();

@@ -10,11 +10,11 @@ use sim_scenario::file::ClusterTable;
 use sim_scenario::located::Located;
 use sim_scenario::step::{CliRunMode, Command, Entry, Step};
 
-/// With fewer than three masters, losing one leaves no majority for a failover. A smaller cluster
-/// could then trigger the same violation for a different reason.
+/// The minimum number of masters. With fewer than three, losing one master leaves no majority for a
+/// failover, so a smaller cluster could trigger the same violation for a different reason.
 const MASTERS_MIN: u32 = 3;
 
-/// The number of masters and of replicas per master.
+/// The number of masters, and the number of replicas per master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ClusterSize {
     masters: u32,
@@ -32,8 +32,8 @@ impl ClusterSize {
     }
 }
 
-/// Returns candidates with one replica fewer per master, or one shard fewer. Steps are renumbered,
-/// and dropped if they refer only to removed nodes.
+/// Returns candidates with one fewer replica per master, or one fewer shard. The nodes in each step
+/// are renumbered, and steps that refer only to removed nodes are dropped.
 pub(super) fn smaller(plan: &ParsedCase) -> Vec<ParsedCase> {
     let Some(cluster) = &plan.settings.cluster else { return Vec::new() };
     let old = ClusterSize::of(&cluster.value);

@@ -1,7 +1,7 @@
 //! Renumbers the nodes in script steps after some nodes have been removed.
 //!
-//! Removed nodes are dropped from lists. Each function returns `None` if its input cannot exist
-//! without a removed node.
+//! Removed nodes are dropped from node lists. Each function returns `None` if its input no longer
+//! makes sense without the removed nodes.
 
 use crate::fuzz::shrink::candidate::{ParsedCase, ParsedStep};
 use sim_engine::network::{NodeNo, Site};
@@ -11,8 +11,9 @@ use sim_scenario::file::ScenarioFile;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget};
 use sim_scenario::step::{Command, Entry, LetValue, Pattern, Renaming, Selector, ShownFile, Step};
 
-/// Returns `plan` with new settings and its nodes renumbered by `moved`. `change` makes any further
-/// adjustment to each step. Returns `None` if the settings are invalid.
+/// Returns a copy of `plan` with new settings, in which the nodes are renumbered by `moved`.
+/// `change` is called on each step to make any further adjustments. Returns `None` if the settings
+/// are invalid.
 pub(super) fn with_settings(
     plan: &ParsedCase,
     settings: ScenarioFile,
@@ -78,7 +79,7 @@ fn list(all: &[NodeNo], nodes: &Renaming<'_>) -> Option<Vec<NodeNo>> {
     non_empty(all, |node| nodes.node(*node))
 }
 
-/// Renumbers the sides of a partition, of which at least two must remain.
+/// Renumbers the nodes on each side of a partition. Returns `None` if fewer than two sides remain.
 fn groups(all: &[Vec<NodeNo>], nodes: &Renaming<'_>) -> Option<Vec<Vec<NodeNo>>> {
     non_empty(all, |group| list(group, nodes)).filter(|groups| groups.len() > 1)
 }

@@ -6,7 +6,7 @@ use sim_scenario::file::{ClusterTable, Directive};
 use sim_scenario::located::Located;
 use sim_scenario::step::Step;
 
-/// Returns a candidate without workloads, unless there are none to remove.
+/// Returns a candidate without workloads, or no candidates if the test case has no workloads.
 pub(super) fn without_clients(plan: &ParsedCase) -> Vec<ParsedCase> {
     let mut without = plan.clone();
     without.settings.workload.clear();
@@ -50,7 +50,7 @@ pub(super) fn simpler(plan: &ParsedCase) -> Vec<ParsedCase> {
             change(&|cluster| cluster.version = None);
         }
     }
-    // Keep AOF enabled when there are rule overrides. `--without known` relies on it to suppress
+    // Keep AOF enabled when there are rule overrides. `--without known` relies on AOF to prevent
     // the known data loss on restart.
     let has_rules = settings.cluster.as_ref().is_some_and(|cluster| cluster.value.rules.is_some());
     let is_required = |directive: &Directive| {

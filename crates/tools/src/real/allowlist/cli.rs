@@ -57,8 +57,8 @@ impl Allowlist {
     /// Checks the arguments of redis-cli, and returns how it will interpret its input.
     ///
     /// # Errors
-    /// Returns an error if an option or command is not allowed, or if it would connect outside the
-    /// run.
+    /// Returns an error if an option or command is not allowed, or if redis-cli would connect to an
+    /// address that is not part of the run.
     pub fn cli_arguments(&self, arguments: &[String]) -> Result<CliInput, NotAllowed> {
         let line = CliLine::parse(arguments)?;
         let connects = line.subcommand.is_none() && !line.only_prints;

@@ -58,7 +58,8 @@ const SUBCOMMANDS: [(&str, &str); 16] = [
     ),
     ("command", "count docs getkeys getkeysandflags info list"),
     ("config", "get resetstat rewrite set"),
-    // DEBUG ERROR is excluded, because a forged MOVED could send `redis-cli -c` to any host.
+    // DEBUG ERROR is excluded, because a forged MOVED reply could redirect `redis-cli -c` to any
+    // host.
     (
         "debug",
         "assert change-repl-id digest digest-value loadaof log object oom panic populate protocol reload segfault
@@ -76,8 +77,8 @@ const SUBCOMMANDS: [(&str, &str); 16] = [
     ("xinfo", "consumers groups stream"),
 ];
 
-/// Commands that run Lua. They are refused like any unlisted command, but with a more specific
-/// reason.
+/// Commands that run Lua scripts. They are refused like any other unlisted command, but with a more
+/// specific error message.
 const SCRIPTS: &str = "eval eval_ro evalsha evalsha_ro fcall fcall_ro";
 
 impl Allowlist {
@@ -94,8 +95,8 @@ impl Allowlist {
     /// its own.
     ///
     /// # Errors
-    /// Returns an error if the command or subcommand is not allowed, or if it names a file or an
-    /// address outside the run.
+    /// Returns an error if the command or subcommand is not allowed, or if it refers to a file or
+    /// an address that is not part of the run.
     pub fn command(&self, words: &[impl AsRef<[u8]>]) -> Result<(), NotAllowed> {
         if words.first().is_none_or(|name| Allowlist::is_unrestricted(name.as_ref())) {
             return Ok(());
@@ -140,7 +141,8 @@ impl Allowlist {
             ("config", "set", pairs) => pairs.chunks(2).try_for_each(|pair| {
                 directives::check(pair[0], pair.get(1).copied().unwrap_or_default())
             }),
-            // CONFIG REWRITE copies users into redis.conf.
+            // CONFIG REWRITE writes ACL rules to redis.conf, so they must not contain control
+            // characters.
             ("acl", "setuser", rules) => {
                 rules.iter().try_for_each(|rule| check_printable(rule, "an ACL rule"))
             }

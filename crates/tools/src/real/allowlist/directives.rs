@@ -78,8 +78,8 @@ const RESTRICTED: [(&str, &[&str]); 7] = [
     ("cluster-announce-client-ipv6 locale-collate preload-file", &[""]),
 ];
 
-/// Directives that name a file in the server's directory, each with a required suffix that prevents
-/// it from overwriting redis.conf, nodes.conf or the log.
+/// Directives that name a file in the server's directory. Each is paired with a required suffix,
+/// which prevents the file from overwriting redis.conf, nodes.conf or the log.
 const FILE_NAMES: [(&str, &str); 4] = [
     ("dbfilename", ".rdb"),
     ("appendfilename", ".aof"),
@@ -94,8 +94,9 @@ const SET_BY_THE_RUN: &str = "
     unixsocketperm
 ";
 
-/// Returns true if a redis.conf line sets a path or address that the run chooses itself. Such lines
-/// are dropped rather than refused, so that a production configuration works unmodified.
+/// Returns true if a redis.conf line sets a path or address that is chosen automatically for each
+/// run. Such lines are dropped rather than refused, so that a production configuration works
+/// unmodified.
 #[must_use]
 pub fn is_set_by_the_run(line: &str) -> bool {
     let name = line.split(' ').next().unwrap_or_default();
@@ -124,7 +125,7 @@ impl Allowlist {
 pub(super) fn check(name: &str, value: &str) -> Result<(), NotAllowed> {
     let name = name.to_ascii_lowercase();
     let what = format!("the directive `{name}`");
-    // CONFIG REWRITE copies values into redis.conf, which the next start reads.
+    // CONFIG REWRITE writes the value to redis.conf, where it is parsed again at the next startup.
     check_printable(value, &what)?;
     let bad_value = |expected: String| {
         Err(NotAllowed::new(format!("this value of `{name}`"), format!("expected {expected}")))

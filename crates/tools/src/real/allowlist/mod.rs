@@ -1,11 +1,13 @@
 //! The boundary between a scenario, which is untrusted input, and real processes.
 //!
-//! A real server can write any file of its user, load code and connect to any host, and `redis-cli` can do the same.
-//! An [`Allowlist`] names the commands, directives and options that stay within a run's directory and its own nodes.
-//! Everything else is refused, including features that later versions add.
+//! A real server can write to any file that its user has access to, load code and connect to any
+//! host. The same is true of `redis-cli`. An [`Allowlist`] lists the commands, directives and
+//! options that only affect a run's directory and its own nodes. Everything else is refused,
+//! including features added in later versions.
 //!
-//! Callers check a whole scenario before they start anything. The types in [`checked`](crate::real::checked) check
-//! again where the bytes are written, because some values are only known at run time.
+//! Callers check the whole scenario before they start any process. Some values are only known at
+//! run time, so the types in [`checked`](crate::real::checked) check the input again just before it
+//! is written.
 
 mod cli;
 mod commands;
@@ -24,7 +26,7 @@ pub use directives::is_set_by_the_run;
 use crate::real::ports::BUS_OFFSET;
 use sim_store::id::Endpoint;
 
-/// The rules for what the real processes of one run may receive.
+/// The rules that determine which input may be passed to the real processes of a run.
 #[derive(Debug, Clone, Default)]
 pub struct Allowlist {
     /// The client addresses of the run's nodes.
@@ -37,7 +39,7 @@ pub struct Allowlist {
 pub struct NotAllowed {
     /// The refused command, directive, option or address.
     pub subject: String,
-    /// The reason, or the allowed alternative.
+    /// The reason for the refusal, or an alternative that is allowed.
     pub reason: String,
 }
 
@@ -68,8 +70,9 @@ impl Allowlist {
         if self.nodes.contains(&address) { Ok(()) } else { Err(NotAllowed::address(address)) }
     }
 
-    /// Checks that a bus address matches the client and bus ports of a node. If it has no IP, the
-    /// receiver uses the peer address of the connection.
+    /// Checks that a bus address matches the client and bus ports of a node. If the address has no
+    /// IP, only the ports are checked, because the receiver then uses the peer address of the
+    /// connection.
     pub fn endpoint(&self, Endpoint { ip, port, cport, .. }: Endpoint) -> Result<(), NotAllowed> {
         let is_node = match ip {
             Some(ip) => self.nodes.contains(&SocketAddr::new(ip, port)),
@@ -84,7 +87,8 @@ impl Allowlist {
 
     /// Checks a host and port given as command arguments, and returns the address.
     fn host_and_port(&self, host: &str, port: &str) -> Result<SocketAddr, NotAllowed> {
-        // Never resolve other names, since the DNS lookup itself would leave the machine.
+        // Never resolve other host names, since the DNS lookup itself would send traffic outside
+        // the machine.
         let ip = match host {
             "localhost" => Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
             _ => host.parse().ok(),
@@ -101,8 +105,9 @@ fn is_listed(list: &str, word: &str) -> bool {
     list.split_ascii_whitespace().any(|listed| listed == word)
 }
 
-/// Refuses control characters. A newline starts another directive or command, NUL ends a C string early, and a
-/// terminal uses others to edit the line.
+/// Rejects text that contains control characters. A newline would start another directive or
+/// command, NUL would end a C string early, and a terminal interprets other control characters as
+/// line editing commands.
 fn check_printable(text: &str, what: &str) -> Result<(), NotAllowed> {
     match text.chars().find(|&c| c.is_control()) {
         None => Ok(()),

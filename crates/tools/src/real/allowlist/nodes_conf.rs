@@ -1,12 +1,12 @@
-//! Checks the nodes.conf that a real server starts with, since the server connects to every address
-//! in it.
+//! Checks the nodes.conf that a real server starts with. This is necessary because the server
+//! connects to every address in that file.
 
 use crate::real::allowlist::{Allowlist, NotAllowed, check_printable, is_listed};
 use sim_engine::codec::split_args;
 use sim_store::id::Endpoint;
 
-/// The maximum line length. Redis splits a much longer line in two, and listing every slot
-/// individually takes only 90 kB.
+/// The maximum line length. Redis would split a much longer line in two. Valid lines are shorter
+/// than this, since even listing every slot individually takes only 90 kB.
 const LINE_BYTES_MAX: usize = 128 << 10;
 /// Auxiliary fields that contain no address.
 const AUXILIARY_FIELDS: &str = "availability-zone nodename shard-id";
@@ -29,13 +29,15 @@ impl Allowlist {
         let mut fields = address.split(',');
         let address = fields.next().unwrap_or_default();
         match parse_endpoint(address) {
-            // A node replaces its own ports at start-up, and cannot connect to a peer without an address.
+            // Entries without an IP are safe in two cases. A node overwrites the ports in its own
+            // entry at startup, and it cannot connect to a peer that has no address.
             Some(Endpoint { ip: None, port, cport, .. })
                 if is_myself || (port, cport) == (0, 0) => {}
             Some(endpoint) if endpoint.ip.is_some() => self.endpoint(endpoint)?,
             _ => return Err(NotAllowed::address(address)),
         }
-        // The first field is the hostname. Clients only use it with an endpoint type that is not allowed.
+        // Skip the first field, which is the hostname. Clients would only use it if the preferred
+        // endpoint type were `hostname`, which is not allowed.
         for field in fields.skip(1) {
             let (name, value) = field.split_once('=').unwrap_or((field, ""));
             if !is_listed(AUXILIARY_FIELDS, name) && !matches!(value, "" | "0") {

@@ -12,7 +12,8 @@ fn words(line: &str) -> Vec<String> {
     line.split(' ').map(str::to_owned).collect()
 }
 
-/// Asserts the subject of each refusal. An empty subject means that the input is allowed.
+/// Asserts that each input is refused with the expected `subject`. An empty subject means that the
+/// input must be allowed.
 #[track_caller]
 fn assert_verdicts(check: impl Fn(&str) -> Result<(), NotAllowed>, cases: &[(&str, &str)]) {
     for (input, subject) in cases {

@@ -63,7 +63,7 @@ impl FuzzReport<'_> {
         writeln!(out, "{} acknowledged writes, {lost} lost{causes}", writes.acknowledged)
     }
 
-    /// Reports how long two masters served the same slots, which the protocol does not rule out.
+    /// Reports how long two masters served the same slots. The protocol does not prevent this.
     fn split_brain(&self, out: &mut dyn io::Write) -> io::Result<()> {
         let twice = self.tally.served_twice;
         if twice.plans == 0 {

@@ -1,4 +1,5 @@
-//! The summary table for a fault applied to each host, zone or master, sorted by severity.
+//! The summary table that shows the result of applying a fault to each host, zone or master. Rows
+//! are sorted by severity.
 
 use std::cmp::Reverse;
 use std::io::{self, Write};
@@ -47,9 +48,9 @@ impl Answer {
         all.filter(|&shard| !self.trial.always_serves(&[shard])).collect()
     }
 
-    /// Returns the most affected shards. These are the shards that never recover, if there are any.
-    /// Otherwise they are the shards that were hit directly, plus the others if their outage is
-    /// more than half as long.
+    /// Returns the most affected shards. If any shards never recover, those are returned.
+    /// Otherwise, this returns the shards that were hit directly. The remaining shards are included
+    /// too if their outage is more than half as long.
     pub(super) fn most_affected(&self) -> Vec<usize> {
         let unserved = self.unserved();
         if !unserved.is_empty() {
@@ -68,8 +69,8 @@ impl Answer {
             .sum()
     }
 
-    /// Returns the masters that must come back to end the outage, or `None` if recovery does not
-    /// depend on that.
+    /// Returns the masters that must come back before the outage can end, or `None` if the cluster
+    /// can recover without any of them.
     pub(super) fn awaited_masters(&self) -> Option<Vec<NodeNo>> {
         let Answer { plan, trial, hit, .. } = self;
         self.lasts?;
@@ -259,7 +260,7 @@ impl CaseColumns {
     }
 }
 
-/// Returns true if the cluster is down before the fault in every case.
+/// Returns true if, in every case, the cluster was already down before the fault.
 #[must_use]
 pub fn is_down_already(tried: &[WhatifCaseResult]) -> bool {
     tried.iter().all(|tried| tried.answer.verdict == FaultOutcome::DownAlready)

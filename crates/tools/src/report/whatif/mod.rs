@@ -208,7 +208,8 @@ impl WhatifReport<'_> {
             let timeout = Span::millis(node.config.node_timeout.0.unsigned_abs());
             assumed.push(format!("node timeout {}", approx_duration(timeout)));
         }
-        // For a partition, leave room for the more relevant assumptions below.
+        // Omit this assumption for a partition, to leave room for the more relevant assumptions
+        // below.
         if self.answer.cut.is_none() && !is_configured("cluster-require-full-coverage") {
             assumed.push("full coverage required".to_owned());
         }
@@ -229,8 +230,8 @@ impl WhatifReport<'_> {
     }
 }
 
-/// Returns display names for `nodes`. If they include every node of a multi-node host, the host's
-/// name is used instead.
+/// Returns display names for `nodes`. If a host has several nodes and all of them are included, the
+/// host's name is used in their place.
 fn display_names(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
     let ip = |node| plan.roster.address(node).ip();
     let is_whole = |node: NodeNo| {

@@ -13,7 +13,7 @@ use sim_runner::report::width::Width;
 use sim_runner::story::narration::count;
 use sim_store::time::Span;
 
-/// The key of the node timeout. Varying it adds a column for unnecessary failovers.
+/// The scenario key for the node timeout. Varying this key adds a column for unnecessary failovers.
 pub const NODE_TIMEOUT: &str = "config.cluster-node-timeout";
 
 /// The key that enables or disables version rules.
@@ -131,7 +131,7 @@ impl Varied<'_> {
         if self.key != RULES {
             return format!("{keys} are unavailable {}.", each.join(", "));
         }
-        // Most rules make no difference, so only list the exceptions.
+        // Most rules make no difference, so only list the rules that do.
         let length = |text: &String| text.split(" with ").next().map(str::to_owned);
         let usual = each.first().and_then(length).unwrap_or_default();
         let others: Vec<String> =

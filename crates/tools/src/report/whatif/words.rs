@@ -14,8 +14,8 @@ use sim_store::time::Span;
 /// The width of the label column (`Why`, `Do`, `Later`).
 const MARGIN: usize = 7;
 
-/// Formats a duration with about two significant digits. More would overstate the accuracy of the
-/// simulation.
+/// Formats a duration with about two significant digits. More digits would overstate the accuracy
+/// of the simulation.
 pub(super) fn approx_duration(span: Span) -> String {
     let ms = span.as_millis();
     match ms {
@@ -36,7 +36,7 @@ pub(super) fn approx_duration(span: Span) -> String {
 /// Formats the share of all slots that `shards` own, as a simple fraction such as `1/6` or as a
 /// percentage.
 pub(super) fn share(plan: &Plan, shards: &[usize]) -> String {
-    /// The largest denominator that is still easier to read than a percentage.
+    /// The largest denominator for which a fraction is still easier to read than a percentage.
     const PARTS_MAX: u32 = 12;
     let slots: u32 = shards.iter().map(|&shard| u32::from(plan.masters[shard].slots.len())).sum();
     let all = u32::from(SLOTS);
@@ -78,7 +78,7 @@ pub(super) fn with_verb(names: &[String], singular: &str, plural: &str) -> Strin
     format!("{} {}", join_names(names), if names.len() == 1 { singular } else { plural })
 }
 
-/// An output stream with the width to wrap text to.
+/// An output stream, together with the width at which text is wrapped.
 pub(super) struct WrappingWriter<'a> {
     pub(super) out: &'a mut dyn Write,
     pub(super) width: Width,

@@ -57,8 +57,8 @@ impl RealCluster<'_> {
         Ok(())
     }
 
-    /// Returns true if a process has stopped responding, as after SHUTDOWN or DEBUG SEGFAULT, and
-    /// marks it as crashing.
+    /// Returns true if a process has stopped responding, for example after SHUTDOWN or DEBUG
+    /// SEGFAULT. Such a process is also marked as crashing.
     pub(in crate::verify) fn is_exiting(&mut self, node: NodeNo) -> bool {
         if self.status(node) == ProcessStatus::Running && !self.servers[node.index()].is_ready() {
             self.enter(node, ProcessStatus::Crashing);

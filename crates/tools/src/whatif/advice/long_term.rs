@@ -28,8 +28,8 @@ impl Advisor<'_> {
             masters.filter(|it| it.master().is_none()).collect();
         let entry_node = masters.iter().find(|node| node.slots().is_some())?.address;
         masters.iter().find(|node| node.slots().is_none())?;
-        // Split the slots evenly. `redis-cli --cluster rebalance` gives the same counts but
-        // different ranges.
+        // Split the slots evenly. `redis-cli --cluster rebalance` would give each master the same
+        // number of slots, although in different ranges.
         let (count, all) = (masters.len(), usize::from(SLOTS));
         for (number, master) in masters.iter_mut().enumerate() {
             let range = all * number / count..all * (number + 1) / count;
@@ -41,8 +41,9 @@ impl Advisor<'_> {
         trial.always_recovered().then_some(Advice::SpreadSlots(entry_node))
     }
 
-    /// Tries failing over just enough masters in advance for a quorum to survive the fault. This
-    /// does not apply if the fault hits only one master.
+    /// Tries failing over some masters in advance, so that the cluster keeps its quorum during the
+    /// fault. As few masters as possible are failed over. This does not apply if the fault hits
+    /// only one master.
     pub(super) fn move_masters(&self, of: usize) -> Option<Advice> {
         let hit = self.answer.hit.iter().map(|&shard| &self.plan().masters[shard]);
         let dead = hit.clone().filter(|master| self.is_down(master.node)).count();
@@ -99,7 +100,7 @@ impl Advisor<'_> {
         self.question.hosts().into_iter().filter(|host| !hit.contains(host)).min_by_key(count)
     }
 
-    /// Tries enabling AOF, without which a restarted master only has its last RDB snapshot.
+    /// Tries enabling AOF. Without it, a restarted master can only load its last RDB snapshot.
     pub(super) fn append_only(&self) -> Option<Advice> {
         let before = self.answer.trial.lost().median();
         if before == 0 || self.answer.cut.is_some() {
