@@ -14,8 +14,8 @@ use sim_node::config::{Config, ConfigError};
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
-/// The port of the first master. The other masters follow, then the first replica of each master,
-/// then the second, and so on.
+/// The port of the first master. Ports are assigned consecutively: first to the masters, then to
+/// the first replica of each master, then to the second replica of each master, and so on.
 const FIRST_PORT: u16 = 7_000;
 /// The virtual time limit for cluster startup and for a `redis-cli` invocation.
 const TIME_LIMIT: Span = Span::secs(600);

@@ -1,4 +1,5 @@
-//! The released names of methods that have been renamed. Nothing in the workspace calls them.
+//! Aliases for methods that were renamed after a release, kept for backwards compatibility. Nothing
+//! in the workspace calls them.
 
 use sim_store::id::NodeIx;
 use sim_store::renamed_methods;

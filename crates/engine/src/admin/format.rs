@@ -78,8 +78,8 @@ impl Formatter {
         text.push(b'\n');
     }
 
-    /// Appends numbered elements. The first continues its parent's line, and the rest are indented
-    /// by `prefix`.
+    /// Appends numbered elements. The first element is printed on the same line as its parent, and
+    /// the rest are indented by `prefix`.
     fn push_numbered(
         &self,
         elements: &[Reply],

@@ -117,11 +117,12 @@ pub trait Host {
     /// Writes to stdout or stderr. Output order is preserved across both streams.
     fn print(&mut self, channel: Channel, text: &[u8]);
 
-    /// Performs one `read` of up to `limit` bytes from stdin, returning an empty buffer at EOF (cli
-    /// §2.9). A terminal returns at most one line and echoes it.
+    /// Reads up to `limit` bytes from stdin with a single `read` call, and returns an empty buffer
+    /// at EOF (cli §2.9). If stdin is a terminal, at most one line is read and the input is echoed.
     async fn read(&mut self, limit: usize, echo: Echo) -> Vec<u8>;
 
-    /// Reseeds [`Host::draw`] from the current second, like `srand(time(NULL))` (cli §3.4).
+    /// Reseeds [`Host::draw`] with the current time in seconds, like `srand(time(NULL))` (cli
+    /// §3.4).
     fn seed_draws(&mut self);
 
     /// Returns a random number in `0..bound`.

@@ -47,7 +47,7 @@ pub struct Shell {
     pub cluster_yes: bool,
 }
 
-/// The reason a `redis-cli` process cannot be simulated to completion.
+/// An error that prevents the simulation of a `redis-cli` process from completing.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CliRunError {
     #[error("`{0}` is not simulated")]

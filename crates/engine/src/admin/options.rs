@@ -1,8 +1,9 @@
 //! Command-line parsing for `redis-cli` (cli §2.1-cli §2.5, cli §18.0).
 //!
-//! The parser is hand-written to reproduce redis-cli's quirks. Arguments are applied from left to
-//! right, and an error is only reported when it is reached. The positional arguments of `--cluster`
-//! end at the first dash, and stray arguments are silently ignored.
+//! The parser is hand-written to reproduce redis-cli's quirks. Arguments are processed from left to
+//! right, so an invalid argument is only reported once the parser reaches it. The positional
+//! arguments of `--cluster` end at the first argument that starts with a dash. Stray arguments are
+//! silently ignored.
 
 use super::Shell;
 use super::host::Address;
@@ -26,7 +27,8 @@ pub(super) struct ToolOptions {
     pub(super) database: i32,
     pub(super) follow_redirections: bool,
     pub(super) errors_set_exit_code: bool,
-    /// The number of times to send the command. A negative value repeats it forever.
+    /// The number of times to send the command. If this is negative, the command is repeated
+    /// forever.
     pub(super) repeat: i64,
     pub(super) interval: Span,
     pub(super) format: ReplyFormat,
@@ -236,7 +238,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Parses an option that takes no value. Returns false if `word` is not one.
+    /// Parses an option that takes no value. Returns false if `word` is not such an option.
     fn read_flag(&mut self, word: &str) -> Result<bool, OptionError> {
         let options = &mut self.options;
         match word {
@@ -275,7 +277,8 @@ impl<'a> Parser<'a> {
         Ok(true)
     }
 
-    /// Parses a `--cluster-*` option that takes no value. Returns false if `word` is not one.
+    /// Parses a `--cluster-*` option that takes no value. Returns false if `word` is not such an
+    /// option.
     fn read_cluster_flag(&mut self, word: &str) -> bool {
         let (options, release) = (&mut self.cluster, self.release);
         // valkey-cli accepts both the old and the new spellings.

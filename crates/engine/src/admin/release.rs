@@ -3,7 +3,8 @@
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
-/// valkey-cli prints "primary" and "replica", and accepts both words in its options.
+/// valkey-cli prints "primary" and "replica" instead of "master" and "slave". Its options accept
+/// both the old and the new terms.
 pub(super) const USES_PRIMARY: Since = Since::VALKEY;
 /// `del-node` also removes unreachable nodes.
 pub(super) const REMOVES_UNREACHABLE: Since = Since::valkey(8, 1);
@@ -64,11 +65,11 @@ impl ToolRelease {
         if self.has(USES_PRIMARY) { &VALKEY } else { &REDIS }
     }
 
-    /// The release that accepts the most options, used to parse arguments before the actual release
-    /// is known.
+    /// The release that accepts the most options. It is used to parse the arguments before the
+    /// actual release is known.
     pub(super) const ANY: ToolRelease = ToolRelease(Release::Valkey(9, 1, 2));
 
-    /// Returns the text for `--help` and for invalid options.
+    /// Returns the usage text that is printed for `--help` and for invalid options.
     pub(super) fn usage(self) -> String {
         self.title() + "\n" + USAGE.get(self.0)
     }

@@ -277,8 +277,8 @@ impl<'a> FieldReader<'a> {
         Ok(SlotSet::from_bytes(&self.array::<SLOT_BYTES>()?))
     }
 
-    /// Reads the header from the port field onwards. Also returns the number of gossip entries and
-    /// of extensions.
+    /// Reads the header, starting at the port field. Also returns the number of gossip entries and
+    /// the number of extensions.
     fn header(&mut self, ids: &mut Ids) -> Result<(Packet, u16, u16), WireError> {
         let port = self.u16()?;
         let number = self.u16()?;

@@ -4,8 +4,8 @@
 //! on a real socket or to talk to a real server.
 //!
 //! *Architecture invariant:* the codecs have no access to sockets, clocks or node state. Malformed
-//! input produces a typed error, and memory is never allocated from a declared length before the
-//! data has arrived.
+//! input produces a typed error. Memory is only allocated for data that has actually arrived, never
+//! on the basis of a length field.
 
 pub mod bus;
 mod incoming;

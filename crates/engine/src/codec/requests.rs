@@ -150,7 +150,8 @@ impl Requests {
         Ok(true)
     }
 
-    /// Requests more input, or fails if the unterminated line is already too long.
+    /// Returns `Ok(false)` to wait for more input, or fails if the unterminated line is already too
+    /// long.
     fn wait_for_line(&self, error: ProtocolError) -> Result<bool, ProtocolError> {
         if self.incoming.rest().len() > LINE_BYTES_MAX { Err(error) } else { Ok(false) }
     }

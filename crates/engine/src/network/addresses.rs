@@ -10,7 +10,8 @@ pub(crate) struct AddressIx(pub(crate) u32);
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AddressBook {
     all: Vec<IpAddr>,
-    /// The index of each address, keyed by its bits because integers compare faster than `IpAddr`.
+    /// The index of each address. The keys are integers because they are faster to compare than
+    /// `IpAddr`.
     numbers: BTreeMap<u128, AddressIx>,
 }
 

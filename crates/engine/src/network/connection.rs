@@ -1,7 +1,7 @@
 //! Per-connection state.
 //!
-//! A 1,000-node cluster has a million connections, and every packet touches its connection twice,
-//! so sites and addresses are stored as integers to keep the struct small.
+//! A 1,000-node cluster has a million connections, and a connection's state is accessed twice for
+//! every packet. Sites and addresses are therefore stored as integers to keep the struct small.
 
 use crate::network::addresses::AddressIx;
 use crate::network::kernel::Segments;
@@ -49,11 +49,11 @@ pub(crate) struct ConnectionEnd {
     pub(crate) impaired: bool,
     /// Whether the return path is blocked, so that no ACKs arrive.
     pub(crate) return_blocked: bool,
-    /// Whether traffic from this end has already been recorded as hitting the impaired path.
+    /// Whether it has already been recorded that this end sent traffic over the impaired path.
     pub(crate) hit: bool,
 }
 
-/// Sentinel values of `place` for the default client site and for an address with no node.
+/// Sentinel values of `site_code`, for the default client site and for an address that has no node.
 const CLIENTS: u32 = u32::MAX;
 const NOWHERE: u32 = u32::MAX - 1;
 /// The offset added to a node number to encode `Site::Beside`.
@@ -157,8 +157,9 @@ impl TcpConnection {
         none
     }
 
-    /// Returns the one-way latency from the given end. All connections between two sites share it,
-    /// so messages on different connections do not overtake each other.
+    /// Returns the one-way latency of messages sent from the given end. All connections between two
+    /// sites have the same latency, so messages on different connections do not overtake each
+    /// other.
     #[inline]
     pub(crate) fn latency(&self, from: LinkId, latencies: &mut Latencies) -> SmoothNoise {
         let (from, to) = (self.end(from), self.end(from.other()));
@@ -181,7 +182,8 @@ impl TcpConnection {
         self.last_arrivals[from.side()]
     }
 
-    /// Delays an arrival time as needed to preserve send order, and records it.
+    /// Delays an arrival time if necessary so that messages arrive in order, and records the
+    /// result.
     #[inline]
     pub(crate) fn in_order(&mut self, from: LinkId, at: Time) -> Time {
         let last = &mut self.last_arrivals[from.side()];
@@ -206,7 +208,7 @@ impl TcpConnection {
         self.segments == Segments::OneAtATime
     }
 
-    /// Returns the earliest time at which data written in this pass can be sent.
+    /// Returns the earliest time at which data written in this event loop iteration can be sent.
     #[inline]
     pub(crate) fn may_send_at(&self, from: LinkId, pass: Pass) -> Time {
         match self.uses_nagle() && from.is_opener() {

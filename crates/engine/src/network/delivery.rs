@@ -1,4 +1,5 @@
-//! The single place that decides whether a message is delivered, buffered or dropped.
+//! Decides whether a message is delivered, buffered or dropped. This decision is not made anywhere
+//! else.
 
 use crate::network::NetworkConfig;
 use crate::network::graph::Path;
@@ -24,7 +25,7 @@ pub enum SendDecision {
 pub enum Receiver {
     /// The socket is open.
     There,
-    /// The socket is closed, and the close is already on its way to the sender.
+    /// The socket is closed, and its FIN is already on the way to the sender.
     Gone,
     /// The machine lost power and has no record of the connection.
     Forgetful,
@@ -39,8 +40,8 @@ pub struct SendContext {
     /// If the return path is cut, the send time of the first unacknowledged message.
     pub unanswered_since: Option<Time>,
     pub receiver: Receiver,
-    /// Whether earlier messages in this direction are still buffered, so this one must queue behind
-    /// them.
+    /// Whether earlier messages in this direction are still buffered. If so, the new message must
+    /// queue behind them.
     pub behind_others: bool,
     /// The sender's retransmission schedule.
     pub resending: RetransmitSchedule,

@@ -1,7 +1,7 @@
 //! Reachability between sites, stored as a directed graph of impaired paths.
 //!
-//! Only impaired paths have an edge, so a large healthy network costs almost nothing and the edges
-//! list the active faults.
+//! Only impaired paths have an edge. A large healthy network therefore takes almost no memory, and
+//! the active faults can be listed by iterating over the edges.
 
 use std::fmt;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -81,8 +81,8 @@ impl fmt::Display for Path {
     }
 }
 
-/// A fast hasher for site pairs and ports. It is unkeyed, so even lookup cost is the same on every
-/// machine.
+/// A fast hasher for site pairs and ports. It has no random key, so lookups perform the same on
+/// every machine.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SiteHasher(u64);
 
@@ -210,8 +210,8 @@ impl Paths {
         self.set(from, to, path);
     }
 
-    /// Cuts all paths between nodes in different groups. Unlisted nodes form one extra group, and
-    /// clients can still reach every node.
+    /// Cuts all paths between nodes in different groups. Nodes that are not listed form one extra
+    /// group. Clients can still reach every node.
     pub fn partition(&mut self, groups: &[Vec<NodeNo>]) {
         let nodes: Vec<NodeNo> = self.nodes().collect();
         let mut group_of = vec![groups.len(); nodes.len()];
@@ -259,8 +259,8 @@ impl Paths {
         graph
     }
 
-    /// Renders the graph in DOT format. A pair of intact paths is drawn as one plain line, and an
-    /// impaired path as a labelled arrow.
+    /// Renders the graph in DOT format. Two sites with intact paths in both directions are joined
+    /// by a plain line. An impaired path is drawn as a labelled arrow.
     #[must_use]
     pub fn dot(&self, name: impl Fn(Site) -> String) -> String {
         let mut graph = DiGraph::new();

@@ -5,7 +5,7 @@
 
 use sim_store::time::{Span, Time};
 
-/// The Linux version, to the extent that it affects TCP timing.
+/// The Linux version. Only versions that differ in their TCP timing are distinguished.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Kernel {
     /// Linux 6.5 and later, where the first few SYN retries are one second apart.
@@ -98,7 +98,8 @@ impl TimerWheel {
 /// How a message is split into TCP segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Segments {
-    /// One segment, with Nagle's algorithm delaying the next message until it is acknowledged.
+    /// A single segment. Nagle's algorithm delays the next message until this segment is
+    /// acknowledged.
     OneAtATime,
     /// One segment, sent immediately.
     One,
@@ -116,8 +117,9 @@ pub struct RetransmitSchedule {
 }
 
 impl RetransmitSchedule {
-    /// Returns the retransmission times for a message first sent at `sent`. The first is a tail
-    /// loss probe, and the interval doubles from the third onwards.
+    /// Returns the retransmission times for a message first sent at `sent`. The first
+    /// retransmission is a tail loss probe. From the third retransmission onwards, the interval
+    /// doubles each time.
     pub fn times(self, sent: Time) -> impl Iterator<Item = Time> {
         let probe = match self.segments {
             Segments::OneAtATime | Segments::One => RETRANSMIT_FIRST,
@@ -146,8 +148,9 @@ impl RetransmitSchedule {
         self.times(sent).find(|&at| at >= now).unwrap_or(now)
     }
 
-    /// Returns the time at which a sender that gets no ACKs stops sending new data. This is the
-    /// first retransmission timeout, or immediately under Nagle's algorithm.
+    /// Returns the time at which a sender stops sending new data if it receives no ACKs. Normally,
+    /// this happens at the first retransmission timeout. With Nagle's algorithm, it happens
+    /// immediately.
     #[must_use]
     pub fn stalls_at(self, sent: Time) -> Time {
         match self.segments {

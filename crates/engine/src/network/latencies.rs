@@ -8,8 +8,8 @@ const CACHE_SIZE: usize = 256;
 /// The key of an empty cache entry.
 const EMPTY_KEY: u64 = u64::MAX;
 
-/// A direct-mapped cache of latencies. They are derived from the seed, which is too slow to repeat
-/// for every segment.
+/// A direct-mapped cache of latencies. Deriving a latency from the seed is too slow to do for every
+/// segment.
 #[derive(Debug, Clone)]
 pub(crate) struct Latencies {
     all: NoiseFamily,
@@ -22,7 +22,7 @@ impl Latencies {
         Latencies { all, recent: Box::new([(EMPTY_KEY, all.for_subject(EMPTY_KEY)); CACHE_SIZE]) }
     }
 
-    /// Returns the latency from one site number to another.
+    /// Returns the latency between two sites, which are identified by their numbers.
     #[inline]
     pub(crate) fn between(&mut self, from: u64, to: u64) -> SmoothNoise {
         let key = from << 32 | to;

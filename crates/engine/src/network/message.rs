@@ -21,7 +21,8 @@ pub enum Message {
     Replication(Box<ReplMessage>),
     Request(Arc<Args>),
     Reply(Box<Reply>),
-    /// A RESP3 reply or an out-of-band message, for a client that distinguishes them from RESP2 replies.
+    /// A RESP3 reply or an out-of-band message. This is only sent to clients that distinguish these
+    /// from RESP2 replies.
     Frame(Box<Frame>),
     /// An orderly close (FIN).
     Close,

@@ -1,18 +1,18 @@
 //! The simulated network: TCP-like connections between sites, over paths that can be cut, slow or
 //! lossy.
 //!
-//! Each direction of a connection delivers messages in order. When one end closes, the data it
-//! already sent is delivered before the close, and data in flight towards it is lost. A process
-//! that exits with unread data resets its connections instead. Cutting a path loses no data: the
-//! sender's kernel buffers it, retransmits with backoff, and delivers it in a burst some time after
-//! the path heals (§3.9).
+//! Each direction of a connection delivers messages in order. When one end closes, the data that it
+//! has already sent is delivered before the close, and any data still in flight to that end is
+//! lost. If a process exits with unread data, its connections are reset instead of closed. No data
+//! is lost when a path is cut. The sender's kernel buffers the data, retransmits it with backoff,
+//! and delivers it in a burst some time after the path heals (§3.9).
 //!
 //! *Architecture invariant:* the network never inspects payloads and has no access to processes or
 //! the event queue. It only computes arrival times. A message's fate is decided when it is sent, so
 //! messages already in flight survive a later cut.
 //!
-//! Bandwidth, congestion control and receive windows are not modelled. Neither is the RST for data
-//! sent to a closed socket; the sender sees the earlier close instead.
+//! Bandwidth, congestion control and receive windows are not modelled. Sending data to a closed
+//! socket does not trigger an RST either; the sender sees the earlier close instead.
 
 mod addresses;
 pub mod connection;
@@ -97,7 +97,7 @@ pub struct NetworkConfig {
     /// The maximum one-way latency between processes.
     pub latency_high: Span,
     /// The latency bounds for TCP handshake segments, or `None` to use the message latency. On a
-    /// single host these are faster, because no process has to wake up.
+    /// single host, handshake segments are faster than messages because no process has to wake up.
     pub handshake: Option<(Span, Span)>,
     /// How long the kernel keeps retransmitting data after the process has closed the socket
     /// (§3.9.2).
@@ -141,7 +141,7 @@ pub enum Sent {
     Arrives(Time, Message),
     /// The message is buffered in the sender's kernel.
     Held,
-    /// The message is buffered until an ACK arrives, which happens by the given time.
+    /// The message is buffered until an ACK arrives. The ACK arrives no later than the given time.
     HeldUntil(Time),
     /// The message is dropped.
     Lost(Message),

@@ -15,14 +15,15 @@ pub struct Pass {
 
 /// The Nagle and delayed ACK state of a connection.
 ///
-/// The connecting side does not send a small segment while another is unacknowledged. The accepting
-/// side normally ACKs immediately, but after its process replies promptly it delays ACKs to
-/// piggyback them on the next reply. It reverts when a delayed ACK times out.
+/// The connecting side does not send a small segment while an earlier segment is unacknowledged.
+/// The accepting side normally sends ACKs immediately. Once its process has replied promptly to a
+/// message, it starts delaying ACKs in order to piggyback them on the next reply. It goes back to
+/// immediate ACKs when a delayed ACK times out.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Nagle {
     /// The time of the connecting side's last write.
     written: Time,
-    /// The time in microseconds from that write to its ACK, unless a reply arrives first.
+    /// The time in microseconds between the last write and its ACK, unless a reply arrives first.
     round_trip: u32,
     /// The event loop iteration of the last write.
     pass: u8,
@@ -33,7 +34,7 @@ pub(crate) struct Nagle {
 }
 
 impl Nagle {
-    /// Returns the earliest time at which data written in this pass can be sent.
+    /// Returns the earliest time at which data written in this event loop iteration can be sent.
     #[inline]
     pub(crate) fn may_send_at(&self, pass: Pass) -> Time {
         let is_same = (pass.at, pass.number) == (self.written, self.pass);
@@ -58,8 +59,8 @@ impl Nagle {
         self.acknowledged_at(at + back);
     }
 
-    /// Records a send from the accepting side, which carries an ACK if the last message had already
-    /// been received.
+    /// Records that the accepting side sent a message. The message also acknowledges the connecting
+    /// side's last write, provided that the write had already arrived.
     #[inline]
     pub(crate) fn answered(&mut self, now: Time, received: Time, arrival: Time) {
         if now < received {

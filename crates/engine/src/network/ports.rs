@@ -1,5 +1,5 @@
-//! A table of interned `(address, port)` pairs, with the node that owns each one and the process
-//! listening on it.
+//! A table of interned `(address, port)` pairs. For each pair, it records which node owns the port
+//! and which process is listening on it.
 
 use std::hash::BuildHasherDefault;
 use std::net::IpAddr;
@@ -58,11 +58,12 @@ impl Port {
     }
 }
 
-/// Every port that belongs to a node or has been connected to.
+/// All ports that belong to a node or have been the destination of a connection.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Ports {
     all: Vec<Port>,
-    /// The lookup index for `all`, keyed by address bits because they compare faster.
+    /// The lookup index for `all`. Addresses are stored as integers because they are faster to
+    /// compare.
     numbers: IndexSet<(u128, u16), BuildHasherDefault<SiteHasher>>,
     /// The most recent lookup. This is worth caching because nodes retry a dead peer's port
     /// repeatedly.

@@ -6,7 +6,8 @@ use sim_store::time::{EventId, Time};
 
 const NONE: u32 = u32::MAX;
 
-/// The send buffer of one connection end, stored as the slab index of the tail of a circular list.
+/// The send buffer of one end of a connection. The buffer is a circular list, and this is the slab
+/// index of its tail.
 #[derive(Debug, Clone)]
 pub(crate) struct HeldList(u32);
 

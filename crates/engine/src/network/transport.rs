@@ -24,8 +24,8 @@ use sim_node::effect::{LinkEnd, LinkId};
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{EventId, Span, Time};
 
-/// For each impaired path, the latest time that a connection first sent over it after a path
-/// change.
+/// The time at which a connection first sent traffic over each impaired path after the paths last
+/// changed. If several connections did so, the latest time is kept.
 type FirstHits = IndexMap<(Site, Site), Time, BuildHasherDefault<SiteHasher>>;
 
 /// All connections and the paths they run over.
@@ -48,7 +48,7 @@ pub struct Network {
     /// The nodes whose machines are powered off.
     powered_off: BTreeSet<NodeNo>,
     hits: FirstHits,
-    /// The ends whose buffered messages are withheld until `resume` is called.
+    /// The connection ends whose buffered messages are held back until `resume` is called.
     stopped: BTreeSet<LinkId>,
 }
 
@@ -94,8 +94,8 @@ impl Network {
         &self.paths
     }
 
-    /// Returns true if every path is intact and no message has been buffered for longer than an ACK
-    /// delay could explain.
+    /// Returns true if every path is intact and no message has been buffered for longer than it
+    /// takes a delayed ACK to arrive.
     pub(crate) fn is_healthy(&self, now: Time) -> bool {
         let acknowledged_by = Time(now.0.saturating_sub(Span::millis(100).0));
         self.paths.all_intact()
@@ -113,7 +113,7 @@ impl Network {
         &mut self.connections[link.connection()]
     }
 
-    /// Returns the open and connecting ends at a site, in ascending order.
+    /// Returns the connection ends at a site that are open or still connecting, in ascending order.
     pub(crate) fn ends_at(&self, site: Site) -> Vec<LinkId> {
         (0..self.connections.len() as u32 * 2)
             .map(LinkId)
@@ -275,29 +275,30 @@ impl Network {
         self.held.push(list, now, by, message);
     }
 
-    /// Withholds the messages buffered at an end.
+    /// Holds back the messages in a connection end's send buffer until `resume` is called.
     pub(crate) fn stop(&mut self, from: LinkId) {
         self.stopped.insert(from);
     }
 
-    /// Allows a stopped end to send again.
+    /// Allows a stopped connection end to send again.
     pub(crate) fn resume(&mut self, from: LinkId) {
         self.stopped.remove(&from);
     }
 
-    /// A fast check that returns false if an end is certainly neither buffering nor stopped.
+    /// Returns true if a connection end might be stopped or have buffered messages. This check is
+    /// fast, but can return false positives.
     #[inline]
     pub(crate) fn may_hold(&self, from: LinkId) -> bool {
         !self.stopped.is_empty() || !self.connection(from).held(from).is_empty()
     }
 
-    /// Returns true if an end's buffered messages are being withheld.
+    /// Returns true if a connection end's buffered messages are being held back.
     #[inline]
     pub(crate) fn is_stopped(&self, from: LinkId) -> bool {
         !self.stopped.is_empty() && self.stopped.contains(&from)
     }
 
-    /// Returns the stopped ends that send from one site to another.
+    /// Returns the stopped connection ends that send from site `from` to site `to`.
     pub(crate) fn stopped_between(&self, from: Site, to: Site) -> Vec<LinkId> {
         let matches_sites = |link: &&LinkId| {
             let connection = self.connection(**link);
@@ -318,25 +319,28 @@ impl Network {
         self.path(from).is_closed() || self.path(from.other()).is_closed()
     }
 
-    /// Takes the send buffer of an end, leaving it empty.
+    /// Takes the send buffer of a connection end, leaving it empty.
     pub(crate) fn take_held(&mut self, from: LinkId) -> HeldList {
         std::mem::take(self.connection_mut(from).held_mut(from))
     }
 
-    /// Pops the next message from a taken buffer, along with the event that sent it.
+    /// Pops the next message from a buffer returned by `take_held`, along with the event that sent
+    /// the message.
     pub(crate) fn next_held(&mut self, list: &mut HeldList) -> Option<(EventId, Message)> {
         self.held.pop(list)
     }
 
-    /// Returns the time at which the kernel discards a closed end's unsent data, if there is any.
+    /// Returns the time at which the kernel discards the unsent data of a closed socket, or `None`
+    /// if there is no unsent data.
     pub(crate) fn orphan_deadline(&self, closed: LinkId) -> Option<Time> {
         let since = self.held.oldest(self.connection(closed).held(closed))?;
         let life = if self.config.orphans { self.config.orphan_life } else { Span::ZERO };
         Some(since + life)
     }
 
-    /// Returns the next retransmission time for an end and the send time of its oldest buffered
-    /// message. Returns `None` if there is nothing to send or it cannot get through.
+    /// Returns the time of a connection end's next retransmission, along with the time at which its
+    /// oldest buffered message was sent. Returns `None` if there is nothing to send or the peer is
+    /// unreachable.
     pub(crate) fn resends_at(&self, now: Time, from: LinkId) -> Option<(Time, Time)> {
         let connection = self.connection(from);
         let since = self.held.oldest(connection.held(from))?;
@@ -352,8 +356,8 @@ impl Network {
         ))
     }
 
-    /// Modifies the paths and returns the ends that can now retransmit, each with the times from
-    /// `resends_at`.
+    /// Modifies the paths and returns the connection ends that can now retransmit. Each end is
+    /// paired with its result from `resends_at`.
     pub(crate) fn change_paths(
         &mut self,
         now: Time,
@@ -374,8 +378,8 @@ impl Network {
         self.powered_off.insert(node);
     }
 
-    /// Powers a machine on and returns the ends that will retransmit to it, each with the times
-    /// from `resends_at`.
+    /// Powers a machine on and returns the connection ends that will retransmit data to it. Each
+    /// end is paired with its result from `resends_at`.
     pub(crate) fn power_on(&mut self, now: Time, node: NodeNo) -> Vec<(LinkId, Time, Time)> {
         if !self.powered_off.remove(&node) {
             return Vec::new();
@@ -435,7 +439,7 @@ impl Network {
     }
 }
 
-/// Returns the retransmission schedule for an end.
+/// Returns the retransmission schedule for one end of a connection.
 #[inline]
 fn retransmit_schedule(
     config: &NetworkConfig,

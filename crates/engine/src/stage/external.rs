@@ -1,7 +1,7 @@
 //! External clients and servers, either live or replayed from a recording.
 //!
-//! An external action always runs last within its microsecond, which makes a replay identical to
-//! the original session.
+//! An external action always runs after all other events in the same microsecond. This makes a
+//! replay identical to the original session.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -97,8 +97,8 @@ impl ExternalClients {
         self.open.is_empty() && self.pending.is_empty()
     }
 
-    /// Queues an action for replay. Its time must be in the future and no earlier than any queued
-    /// action.
+    /// Queues an action for replay. The action's time must be in the future, and must not be
+    /// earlier than that of any queued action.
     pub fn enqueue(&mut self, act: RecordedAction) {
         self.pending.push_back(act);
     }

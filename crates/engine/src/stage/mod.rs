@@ -1,8 +1,8 @@
 //! The top-level simulation loop.
 //!
 //! A [`Stage`] owns the world and the actors that operate on it: redis-cli processes, workloads,
-//! external clients and the fault schedule. It advances virtual time for all of them, running each
-//! world event and then the actors' reactions to it.
+//! external clients and the fault schedule. It advances virtual time for all of them. After each
+//! event in the world, the actors get a chance to react.
 
 pub mod external;
 mod quiescence;
@@ -22,8 +22,8 @@ use sim_store::time::{Span, Time};
 /// A time later than any event.
 pub const NEVER: Time = Time(u64::MAX);
 
-/// How long a machine stays up after its server exits during a clean shutdown. It refuses
-/// connections in that window.
+/// How long a machine stays up after its server exits during a clean shutdown. Connections are
+/// refused during this time.
 const SHUTDOWN_DELAY: Span = Span::secs(1);
 
 /// A simulated world together with the actors that operate on it.
@@ -41,7 +41,8 @@ pub struct Stage {
     pending_starts: Vec<NodeNo>,
     /// The faults to schedule when a node's process exits, each with its delay.
     exit_actions: Vec<(NodeNo, Vec<(Span, Fault)>)>,
-    /// The nodes being shut down cleanly, whose writes are flushed to disk before power-off.
+    /// The nodes that are being shut down cleanly. Their writes are flushed to disk before they are
+    /// powered off.
     shutting_down: Vec<NodeNo>,
     rejected_faults: Vec<RejectedFault>,
 }
@@ -90,8 +91,8 @@ impl Stage {
         self.crew.is_empty() && self.only_workloads_act()
     }
 
-    /// Returns true if there are no running tools, external clients or actions waiting for a
-    /// process to exit.
+    /// Returns true if no tool is running, there are no external clients and no action is waiting
+    /// for a process to exit.
     fn only_workloads_act(&self) -> bool {
         !self.tools.any_running() && self.external.is_empty() && self.has_no_exit_actions()
     }
@@ -149,8 +150,8 @@ impl Stage {
         self.end(node, vec![(SHUTDOWN_DELAY, Fault::PowerOff(node))])
     }
 
-    /// Stops a node's process with SIGTERM, followed by SIGCONT if it is paused. The faults in
-    /// `then` are scheduled relative to the time it exits.
+    /// Stops a node's process with SIGTERM, followed by SIGCONT if the process is paused. The
+    /// faults in `then` are scheduled relative to the time at which the process exits.
     ///
     /// # Errors
     /// Returns an error if the node does not exist.
@@ -169,8 +170,8 @@ impl Stage {
         Ok(())
     }
 
-    /// Returns true if a node is being [stopped](Stage::end) or its follow-up faults are still
-    /// pending.
+    /// Returns true if a node is being [stopped](Stage::end), or if the faults scheduled to follow
+    /// its exit are still pending.
     #[must_use]
     pub fn is_ending(&self, node: NodeNo) -> bool {
         let follows = |fault: &Fault| match *fault {
@@ -213,7 +214,8 @@ impl Stage {
         self.patterns.iter().filter_map(FaultPattern::due).chain(self.schedule.next()).min()
     }
 
-    /// Removes and returns the next due fault. Ties go to the schedule, then to the oldest pattern.
+    /// Removes and returns the next fault that is due. If several are due at the same time,
+    /// scheduled faults come first, followed by the faults of each pattern in start order.
     fn take_due(&mut self) -> Option<(Time, Fault)> {
         let due = self.next_fault().filter(|at| *at <= self.world.now())?;
         if let Some(fault) = self.schedule.take_due(due) {
@@ -279,7 +281,7 @@ impl Stage {
         Ok(happened || wakes.is_some())
     }
 
-    /// Returns the earliest timer of any tool or workload client.
+    /// Returns the earliest time at which a tool or workload client needs to wake up.
     #[inline]
     fn actors_wake_at(&self) -> Option<Time> {
         self.tools.next_wake().into_iter().chain(self.crew.wakes_at()).min()
@@ -333,8 +335,8 @@ impl Stage {
         self.run_actors(time)
     }
 
-    /// Runs until the predicate on the tools holds or the clock reaches `time`. Returns true in the
-    /// first case.
+    /// Runs until `is_done` returns true or the clock reaches `time`. Returns true if `is_done`
+    /// ended the run.
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.

@@ -1,4 +1,4 @@
-//! Detection of quiescence, where earlier faults have no further effects pending.
+//! Detects quiescence, the state in which earlier faults have no more pending effects.
 
 use std::collections::BTreeSet;
 
@@ -25,12 +25,13 @@ impl Stage {
         self.is_idle() && self.world.is_quiescent()
     }
 
-    /// Returns true if nothing is pending that could take longer than [`Stage::max_idle_interval`].
+    /// Returns true if the cluster can be considered stable once it has not changed for
+    /// [`Stage::max_idle_interval`].
     ///
     /// This requires that no faults or actors are active and that no blacklisted node can rejoin.
-    /// If such a cluster then shows no change for that long, it will never change, whether or not
-    /// it is healthy. A redis-cli that is waiting for a join only polls, so it does not count as
-    /// active.
+    /// If the cluster then stays unchanged for that interval, it will never change again, whether
+    /// or not it is healthy. A redis-cli process that is waiting for nodes to join only polls them,
+    /// so it does not count as active.
     pub fn may_be_stable(&self) -> bool {
         self.only_tools_act()
             && self.tools.all_waiting_for_join()
@@ -38,8 +39,8 @@ impl Stage {
             && !self.world.has_blacklisted_members()
     }
 
-    /// Returns the longest gap between two spontaneous cluster actions, which is either an election
-    /// retry (§8.2.4) or a replica migration (§8.7).
+    /// Returns the longest time that the cluster can stay idle before it acts on its own, either by
+    /// retrying an election (§8.2.4) or by migrating a replica (§8.7).
     pub fn max_idle_interval(&self) -> Span {
         self.longest(|config| {
             let timing = config.timing();
@@ -87,7 +88,8 @@ impl Stage {
         }
     }
 
-    /// Returns twice the node timeout, after which every failure report has expired (§6.4).
+    /// Returns twice the node timeout, which is the time it takes for all failure reports to expire
+    /// (§6.4).
     #[must_use]
     pub fn settling_time(&self) -> Span {
         self.longest(|config| config.timing().report_validity())
@@ -116,8 +118,9 @@ impl World {
         self.has_no_active_faults() && nodes.all(is_steady)
     }
 
-    /// Returns true if a blacklisted node is still known to another node, so gossip can bring it
-    /// back when the ban expires (§2.9). Its own pings are ignored, so it cannot rejoin otherwise.
+    /// Returns true if a blacklisted node is still known to some other node. In that case, gossip
+    /// can bring the node back when its ban expires (§2.9). This is the only way for it to rejoin,
+    /// because its own pings are ignored.
     pub(super) fn has_blacklisted_members(&self) -> bool {
         let nodes = || (0..self.node_count() as u32).filter_map(|no| self.node(NodeNo(no)));
         let members = || nodes().filter_map(|node| node.cluster());

@@ -1,7 +1,7 @@
 //! Detects lost writes from replies alone, for servers whose data cannot be inspected.
 //!
-//! A write is lost if a later reply repeats its value or if its key ends up below that value. The
-//! cause of the loss cannot be determined.
+//! A write is considered lost if a later write returns the same value, or if the key's final value
+//! is lower than the value that the write returned. The cause of the loss cannot be determined.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,8 @@ use sim_store::time::Time;
 /// The acknowledged writes of a workload.
 #[derive(Debug, Clone, Default)]
 pub struct AckLog {
-    /// For each key, the ascending values of the writes that are not known to be lost.
+    /// For each key, the values returned by the writes that are not known to be lost, in ascending
+    /// order.
     acknowledged: BTreeMap<String, Vec<u32>>,
     losses: Vec<Loss>,
 }
@@ -50,7 +51,7 @@ impl AckLog {
     }
 }
 
-/// Records every value from `first` upwards as lost.
+/// Marks all writes with a value of `first` or higher as lost.
 fn lose_from(key: &str, values: &mut Vec<u32>, first: u32, losses: &mut Vec<Loss>) {
     let lost = values.drain(values.partition_point(|&value| value < first)..);
     let loss = |value| Loss { key: key.to_owned(), value, acknowledged: None, event: 0 };

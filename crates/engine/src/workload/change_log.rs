@@ -1,4 +1,4 @@
-//! An observer that collects the events that can lose data.
+//! An observer that records the events that can cause data loss.
 
 use std::cell::RefCell;
 use std::rc::Rc;

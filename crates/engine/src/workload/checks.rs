@@ -1,8 +1,8 @@
 //! Client-side consistency checks, which read each key before incrementing it and compare the
 //! result with the last reply.
 //!
-//! These detect less than the [audit](crate::workload::books). For example, an unacknowledged write
-//! goes unnoticed if the client's retry succeeds.
+//! These checks detect fewer problems than the [audit](crate::workload::books). For example, an
+//! unacknowledged write goes unnoticed if the client's retry succeeds.
 
 use crate::workload::history::KeyNo;
 

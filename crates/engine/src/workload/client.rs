@@ -29,8 +29,8 @@ pub(crate) struct VirtualClient {
     connections: Vec<Option<ClientConnection>>,
     /// The in-flight commands, with one entry per pipeline position.
     commands: Vec<Option<ClientCommand>>,
-    /// For each pipeline position, the nodes not yet probed. Only the redis-rb-cluster policy uses
-    /// this.
+    /// For each pipeline position, the nodes that have not been probed yet. This is only used when
+    /// imitating redis-rb-cluster.
     untried: Vec<Vec<NodeNo>>,
     /// The number of slot map requests since the last successful one.
     refresh_attempts: u32,
@@ -39,8 +39,8 @@ pub(crate) struct VirtualClient {
     /// The time at which the next command starts.
     due: Time,
     sent: u64,
-    /// The event that last delivered something to this client, recorded as the cause of its next
-    /// action.
+    /// The last event that delivered something to this client. It is recorded as the cause of the
+    /// client's next action.
     reason: EventId,
 }
 
@@ -64,11 +64,12 @@ struct ClientConnection {
 enum ExpectedReply {
     Slots,
     Asking,
-    /// A command's reply, with its pipeline position and the sequence number used to detect stale
-    /// replies.
+    /// The reply to a command. The fields are the command's pipeline position and a sequence number
+    /// that is used to detect stale replies.
     Command(usize, u64),
     Wait(usize, u64),
-    /// The reply to a probe for the command at this pipeline position.
+    /// The reply to a `PING` that was sent to find a live node for the command at this pipeline
+    /// position.
     Pong(usize, u64),
 }
 
@@ -83,7 +84,8 @@ struct ClientCommand {
     /// Whether the command was routed by the slot map or a redirection, rather than retried on a
     /// random node.
     is_routed: bool,
-    /// For a read, the key's known value when the read started. A lower result is a stale read.
+    /// For a read, the value that the key was known to have when the read started. If the read
+    /// returns a lower value, it is stale.
     floor: u32,
     redirections: u32,
     retries: u32,
@@ -104,13 +106,13 @@ enum CommandStage {
         number: u64,
         to: EndpointNo,
         until: Time,
-        /// The write's result, held while the `WAIT` reply is outstanding.
+        /// The result of the write, which is kept here until the reply to `WAIT` arrives.
         value: Option<u32>,
     },
 }
 
 impl CommandStage {
-    /// Returns the time at which the command next needs attention.
+    /// Returns the time at which the command should be sent or retried, or at which it times out.
     fn until(self) -> Time {
         match self {
             CommandStage::Fresh(until)
@@ -221,12 +223,13 @@ impl VirtualClient {
         if let Pace::Every(span) = shared.settings.pace {
             let next = self.due + span;
             self.due = if next < now { now + span } else { next };
-            // A paced command is caused by the clock, not by an earlier reply.
+            // A rate-limited command is triggered by a timer, so an earlier reply is not its cause.
             net.react_to(EventId::OUTSIDE);
         }
         let keys = shared.settings.keys;
         let mut key = KeyNo(self.number * keys + self.rng.below(keys));
-        // Allow only one command per key at a time, so that each reply identifies its write.
+        // Allow only one command per key at a time, so that the value in a reply uniquely
+        // identifies a write.
         while self.commands.iter().flatten().any(|command| command.key == key) {
             key = KeyNo(self.number * keys + (key.0 + 1) % keys);
         }
@@ -257,8 +260,8 @@ impl VirtualClient {
         });
     }
 
-    /// Finishes a command. If it was the read of a consistency check, queues the corresponding
-    /// write.
+    /// Finishes a command. If the command was a consistency check's read, this also queues the
+    /// corresponding write.
     fn finish(&mut self, now: Time, shared: &mut Shared, position: usize) {
         let Some(command) = self.commands[position].take() else { return };
         if command.is_read && shared.settings.checks {

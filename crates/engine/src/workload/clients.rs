@@ -20,8 +20,8 @@ use crate::world::{ClientNotification, WorkloadClient, World};
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::Time;
 
-/// The number of wake-ups at one instant after which a client is considered livelocked. Most
-/// clients need at most two.
+/// A client is considered livelocked if it wakes up more than this many times at the same instant.
+/// Most clients wake up at most twice.
 const MAX_WAKES_PER_INSTANT: u32 = 100;
 
 /// A set of simulated clients and their write history.
@@ -35,9 +35,9 @@ pub struct Workload {
 impl Workload {
     /// Creates a workload whose clients have not started yet.
     ///
-    /// `number` is the workload's index, which selects its random streams. `addresses` covers every
-    /// node in the simulation, and `members` lists the nodes that the clients know about, which
-    /// must not be empty.
+    /// `number` is the workload's index, which selects its random streams. `addresses` contains the
+    /// address of every node in the simulation. `members` lists the nodes that the clients know
+    /// about, and must not be empty.
     #[must_use]
     pub fn new(
         seed: Seed,
@@ -60,7 +60,7 @@ impl Workload {
             is_running: false,
         };
         let client = |client: u32| {
-            // Subject 0 is reserved for the runner's own random choices.
+            // Random stream 0 is reserved for the runner's own random choices.
             let subject = u64::from(number + 1) << 32 | u64::from(client);
             VirtualClient::new(client, seed.small_stream(Purpose::Workload, subject, 0), &shared)
         };
@@ -84,7 +84,7 @@ impl Workload {
         self.start_at(world.now());
     }
 
-    /// Starts the clients without inspecting a world, for runs against real servers.
+    /// Starts the clients without a `World`. This is used when running against real servers.
     pub fn start_at(&mut self, now: Time) {
         self.shared.is_running = true;
         for number in 0..self.clients.len() {
@@ -148,7 +148,7 @@ impl Workload {
         self.set_alarm(number);
     }
 
-    /// Runs every client whose alarm is due.
+    /// Runs every client whose timer has expired.
     #[inline]
     pub fn advance(&mut self, net: &mut impl Transport) {
         let mut woken = (u32::MAX, 0);

@@ -1,4 +1,4 @@
-//! A cache of the commands that clients send, so that each is only built once.
+//! A cache of the commands that clients send, so that each command is only built once.
 
 use std::sync::Arc;
 

@@ -94,7 +94,8 @@ impl EndpointTable {
         self.resolve(host.text()?, u16::try_from(*port).ok()?, by)
     }
 
-    /// Returns the node running at an endpoint, or the last one that did.
+    /// Returns the node that is running at an endpoint. If there is none, returns the node that
+    /// last ran there.
     #[inline]
     pub(crate) fn node_at(&mut self, world: &World, endpoint: EndpointNo) -> Option<NodeNo> {
         let KnownEndpoint { address, node } = &mut self.known[endpoint.index()];

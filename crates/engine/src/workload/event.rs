@@ -1,13 +1,13 @@
-//! The events that can lose acknowledged writes.
+//! The events that can cause acknowledged writes to be lost.
 
 use crate::network::NodeNo;
 use sim_store::time::Time;
 
-/// An event that lost acknowledged writes, or could have.
+/// An event that caused, or could have caused, the loss of acknowledged writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Event {
-    /// The time of the event. For a merge, this is the time of the resync, or of the first lost
-    /// write if the resync has not happened yet.
+    /// The time of the event. For `Cause::Merge`, this is the time of the resync. If the resync has
+    /// not happened yet, it is the time of the first lost write.
     pub at: Time,
     pub cause: Cause,
     /// The number of acknowledged writes lost.
@@ -26,20 +26,20 @@ pub enum Cause {
         /// The promoted replica's new config epoch.
         epoch: u64,
     },
-    /// A master acknowledged the writes after another node had replaced it. They are discarded when
-    /// it resyncs from that node.
+    /// A master acknowledged the writes after another node had replaced it. The writes are
+    /// discarded when the stale master resyncs from its replacement.
     Merge {
         /// The stale master.
         master: NodeNo,
-        /// The node that replaced it. This is its promoted replica, or the original master if the
-        /// failover was undone.
+        /// The node that replaced the stale master. This is the promoted replica, or the original
+        /// master if the failover was undone.
         heir: NodeNo,
         /// The replacement's config epoch.
         epoch: u64,
         /// Whether the stale master has already resynced as a replica.
         over: bool,
     },
-    /// A process restarted from a disk that lacked the writes.
+    /// A process restarted, and the writes had not been saved to its disk.
     Restart(NodeNo),
     /// A node flushed all of its keys.
     Flush(NodeNo),

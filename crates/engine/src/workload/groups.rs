@@ -17,8 +17,9 @@ pub struct ClientGroups {
 }
 
 impl ClientGroups {
-    /// Creates a group from unstarted workloads, whose numbers must match their positions.
-    /// Registers an observer for data changes unless the list is empty.
+    /// Creates a group from workloads that have not been started. Each workload's number must match
+    /// its index in the list. If the list is not empty, this also registers an observer for data
+    /// changes.
     pub fn new(workloads: Vec<Workload>, world: &mut World) -> ClientGroups {
         let groups = ClientGroups { workloads, ..ClientGroups::default() };
         if !groups.workloads.is_empty() {
@@ -46,7 +47,7 @@ impl ClientGroups {
         self.workloads.iter_mut().find(|workload| workload.settings().name == name)
     }
 
-    /// Returns the earliest alarm of any workload.
+    /// Returns the earliest time at which any workload needs to wake up.
     #[inline]
     #[must_use]
     pub fn wakes_at(&self) -> Option<Time> {
@@ -59,7 +60,7 @@ impl ClientGroups {
         self.unread.push((client, notification));
     }
 
-    /// Processes data changes, connection events and due alarms, in that order.
+    /// Processes data changes, connection events and expired timers, in that order.
     #[inline]
     pub fn advance(&mut self, world: &mut World) {
         if !self.changes.borrow().0.is_empty() {

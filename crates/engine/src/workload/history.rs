@@ -1,13 +1,14 @@
 //! The write history of a workload.
 //!
-//! For each key, the history records which writes were acknowledged and in which lineage of the
-//! dataset. Datasets diverge: a promoted replica continues from what it had replicated while its
-//! old master may keep going, and a restarted process continues from its disk. A failover can be
-//! undone, so the surviving lineage is not known in advance. The history therefore stores only
-//! facts, and the audit is recomputed from them on demand.
+//! For each key, the history records which writes were acknowledged and which lineage of the
+//! dataset they were applied to. Datasets can diverge. A promoted replica continues from the data
+//! it had replicated, while its old master may keep accepting writes. A restarted process continues
+//! from the data on its disk. A failover can also be undone, so it is not known in advance which
+//! lineage will survive. The history therefore stores only what was observed, and the audit is
+//! recomputed on demand.
 //!
-//! The value of a list is its length, up to the first element that differs from the acknowledged
-//! one.
+//! The value of a list is defined as its length, counting only up to the first element that differs
+//! from what was acknowledged.
 
 mod ancestry;
 mod audit;
@@ -40,11 +41,11 @@ pub struct Loss {
     pub key: String,
     /// The counter value or list length that the write returned.
     pub value: u32,
-    /// The time of the acknowledgement and the node that sent it. This is only kept for recent
-    /// writes.
+    /// The time at which the write was acknowledged and the node that acknowledged it. This is only
+    /// kept for recent writes.
     pub acknowledged: Option<(Time, NodeNo)>,
-    /// The index in [`Summary::events`](crate::workload::Summary::events) of the event that lost
-    /// the write.
+    /// The index in [`Summary::events`](crate::workload::Summary::events) of the event that caused
+    /// the loss.
     pub event: usize,
 }
 
@@ -62,14 +63,14 @@ pub(crate) struct AckedValue {
     pub(crate) sent: Time,
 }
 
-/// An event that may have lost writes.
+/// An event that may have caused writes to be lost.
 #[derive(Debug, Clone, Copy)]
 struct LossCause {
     at: Time,
     cause: Cause,
 }
 
-/// A full resync, in which a node replaced its data with its master's.
+/// A full resync, in which a node replaced its data with a copy of its master's data.
 #[derive(Debug, Clone, Copy)]
 struct FullResyncRecord {
     at: Time,
@@ -89,7 +90,8 @@ pub(crate) struct WriteHistory {
     resyncs: Vec<FullResyncRecord>,
     /// The number of data changes seen so far, used to invalidate each key's cached `Tip`.
     changes: u32,
-    /// Whether the workload has ever started. Until then, only lineages are tracked.
+    /// Whether the workload has ever been started. Before it starts, the history only tracks
+    /// lineages.
     has_started: bool,
     pub(crate) failovers: u64,
 }
@@ -150,8 +152,8 @@ impl WriteHistory {
             None => self.find_branch(world, key, written, by),
         };
         let (key_history, lineages) = (&mut self.keys[key.0 as usize], &self.lineages);
-        // A reply can arrive after the node's data has been replaced. Don't cache the tip in that
-        // case, because the next write goes to the new data.
+        // A reply can arrive after the node's data has been replaced. Don't cache the `Tip` in that
+        // case, because the next write will be applied to the new data.
         let is_present =
             lineages.current(by) == Some(key_history.branches[tip.branch as usize].lineage);
         key_history.tip = Some(tip).filter(|_| is_present);
@@ -207,8 +209,8 @@ impl WriteHistory {
         Tip { by, changes: self.changes, branch: branch as u32, is_owner }
     }
 
-    /// Returns the lineage in which a node executed a write, and whether that is certain. It may be
-    /// ambiguous if the data changed while the command was in flight.
+    /// Returns the lineage in which a node executed a write, and whether the answer is certain. The
+    /// lineage can be ambiguous if the node's data changed while the command was in flight.
     fn lineage_of(
         &mut self,
         world: &World,
@@ -277,8 +279,8 @@ impl WriteHistory {
         cause: Cause,
     ) {
         if let Some(lineage) = self.lineages.lookup(server) {
-            // The lineage is already known, so this is a replica resuming or applying its master's
-            // flush.
+            // The lineage is already known, so this node is a replica that is either resuming
+            // replication or applying a flush from its master.
             return self.lineages.enter(node, at, lineage, !bus.is_master());
         }
         let mut slots = SlotSet::default();
@@ -352,8 +354,8 @@ impl WriteHistory {
         held.iter().for_each(|run| self.last_owners.assign(run.first, run.last, Some(to)));
     }
 
-    /// Handles an atomic slot migration. If the source had already been failed over, the imported
-    /// keys lack its successor's writes.
+    /// Handles an atomic slot migration. If the source had already been replaced in a failover, the
+    /// imported keys are missing any writes that the new master accepted.
     fn imported(&mut self, world: &World, (node, server): (NodeNo, &Node), import: SlotImport) {
         let Some((source, _)) = find_by_id(world, import.from) else { return };
         let lineage = self.lineages.current_or_new(source);

@@ -5,12 +5,12 @@
 //! one writer and at most one command in flight, so a write is identified by its key and the value
 //! it returned.
 //!
-//! The audit compares this history with the nodes' data on demand ([`history`]). Each key's value is
-//! also recorded whenever a dataset diverges through a promotion, restart or flush, so every lost
-//! write can be attributed to an event ([`event`]).
+//! The audit compares this history with the nodes' data on demand ([`history`]). The value of each
+//! key is also recorded whenever a promotion, restart or flush causes a dataset to diverge. This
+//! allows every lost write to be attributed to an event ([`event`]).
 //!
-//! Clients run over a [`Transport`], so they also work against real servers. There, losses are
-//! inferred from replies alone ([`AckLog`]).
+//! Clients communicate through a [`Transport`], so they also work against real servers. In that
+//! case, lost writes are inferred from the replies alone ([`AckLog`]).
 //!
 //! *Architecture invariant:* a workload may inspect nodes but only affects them through
 //! connections, and it does not depend on scenarios. All of its randomness comes from the

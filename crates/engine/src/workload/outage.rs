@@ -1,12 +1,13 @@
 //! Tracking of write outages as seen by clients.
 //!
-//! An outage starts at the send time of the first write to fail since the last success, and ends
-//! when any client's write succeeds. A single slow client therefore cannot cause one. Neither can a
-//! client with a stale slot map: there is no outage if the node that last served the slots rejected
-//! nothing and also serves the next write.
+//! An outage starts when the first failed write after a successful write was sent. It ends when a
+//! write from any client succeeds. A single slow client therefore cannot cause an outage. A client
+//! with a stale slot map cannot cause an outage either: nothing is recorded if the node that last
+//! served the slots has not rejected any writes and also serves the next write.
 //!
-//! Clients only touch some slots, so each result applies to the whole range that the slot map
-//! assigns to that master. A client that cannot reach any node counts as failing on all slots.
+//! Clients only write to some of the slots, so the result of each write is applied to the whole
+//! slot range that the master serves. If a client cannot reach any node, its writes are considered
+//! to be failing on all slots.
 
 use crate::workload::endpoints::EndpointNo;
 use sim_store::slot::{SLOTS, Slot};
@@ -50,11 +51,11 @@ struct SlotGroup {
     last: u16,
     /// The endpoint that last served a write in this range.
     by: Option<EndpointNo>,
-    /// Whether a write to that endpoint has failed since.
+    /// Whether a write to that endpoint has failed since the last successful write.
     has_failed: bool,
     /// The time of the last successful write.
     served: Time,
-    /// The send time of the first write to fail since the last success.
+    /// The time at which the first failed write after the last successful write was sent.
     failing_since: Option<Time>,
 }
 
@@ -80,8 +81,8 @@ impl WriteOutages {
         WriteOutages { ranges: vec![all], slot_map: Vec::new(), completed: Vec::new() }
     }
 
-    /// Regroups the ranges to match a new slot map. A range in an outage stays separate until it
-    /// recovers.
+    /// Regroups the slot ranges to match a new slot map. A range with an ongoing outage is kept
+    /// separate until the outage ends.
     pub(crate) fn regroup(&mut self, slot_map: Vec<(u16, u16)>) {
         if slot_map == self.slot_map && slot_map.len() == self.ranges.len() {
             return;

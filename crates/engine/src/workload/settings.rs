@@ -36,7 +36,8 @@ pub struct Settings {
     pub quorum: Option<Quorum>,
 }
 
-/// The write command. Both commands return the number of writes applied to the key.
+/// The command that clients use for writes. With either command, the reply is the number of writes
+/// that have been applied to the key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Write {
     /// Increments a counter with `INCR`.
@@ -68,9 +69,10 @@ pub enum Library {
     Usual,
     /// redis-rb-cluster, the original reference client.
     ///
-    /// `MOVED`, `ASK` and timeouts share one attempt limit, and any other error is final. After a
-    /// timeout, the client pings nodes until one replies, without delay for the first half of its
-    /// attempts. It refreshes the slot map only after a `MOVED`, starting with its local node.
+    /// `MOVED`, `ASK` and timeouts all count towards the same attempt limit. Any other error is not
+    /// retried. After a timeout, the client pings nodes until one of them replies. There is no
+    /// delay between attempts until half of the attempts have been used. The slot map is only
+    /// refreshed after a `MOVED`, and the client queries its local node first.
     RedisRbCluster,
 }
 
@@ -78,7 +80,8 @@ impl Library {
     pub const NAMED: [(&'static str, Library); 1] = [("redis-rb-cluster", Library::RedisRbCluster)];
     /// The maximum number of attempts per command in redis-rb-cluster.
     pub(crate) const ATTEMPTS: u32 = 16;
-    /// The delay between redis-rb-cluster's attempts once half of them are used.
+    /// The delay that redis-rb-cluster inserts between attempts once it has used half of its
+    /// attempts.
     pub(crate) const LATE_PAUSE: Span = Span::millis(100);
 }
 

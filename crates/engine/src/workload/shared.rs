@@ -71,8 +71,8 @@ impl Shared {
         })
     }
 
-    /// Records a failed command for outage tracking. A failed read only counts if it is the check
-    /// before a write.
+    /// Records a failed command for outage tracking. A failed read only counts if it is the
+    /// consistency check that precedes a write.
     pub(crate) fn record_failure(&mut self, key: KeyNo, attempt: WriteAttempt, is_read: bool) {
         if !is_read || self.settings.checks {
             self.outages.failed(self.history.slot(key), attempt);

@@ -11,7 +11,8 @@ use sim_store::slot::{SLOTS, Slot};
 pub(crate) struct ClientSlotMap {
     /// The ranges from the last `CLUSTER SLOTS` reply, in ascending order.
     ranges: Vec<EndpointRange>,
-    /// Per-slot overrides from redirections since that reply.
+    /// The slots that have been redirected since the last `CLUSTER SLOTS` reply. These take
+    /// precedence over `ranges`.
     overrides: BTreeMap<Slot, EndpointNo>,
 }
 
@@ -53,8 +54,8 @@ impl ClientSlotMap {
         !self.ranges.is_empty()
     }
 
-    /// Returns the maximal slot ranges that map to a single endpoint or to none, ignoring
-    /// overrides.
+    /// Splits the slots into maximal contiguous ranges, each of which is either served by a single
+    /// endpoint or unassigned. Overrides are ignored.
     pub(crate) fn runs(&self) -> Vec<(u16, u16)> {
         let mut runs: Vec<(u16, u16)> = Vec::new();
         let (mut next, mut before) = (0, None);

@@ -54,12 +54,13 @@ pub struct Summary {
     pub reads: u64,
     /// The number of reads that failed.
     pub failed_reads: u64,
-    /// The number of reads that missed an earlier acknowledged write that was not lost.
+    /// The number of reads that failed to see an earlier acknowledged write, even though the write
+    /// was not lost.
     pub stale_reads: u64,
-    /// The lost increments seen by client-side checks. The same loss is counted on every read until
-    /// the next write is acknowledged.
+    /// The number of lost increments detected by client-side checks. The same loss is counted on
+    /// every read until the next write is acknowledged.
     pub noticed_lost: u64,
-    /// The unacknowledged increments seen by client-side checks.
+    /// The number of unacknowledged increments detected by client-side checks.
     pub noticed_applied: u64,
     /// The number of redirections followed.
     pub redirections: u64,
@@ -67,7 +68,7 @@ pub struct Summary {
     pub refreshes: u64,
     /// The number of replica promotions.
     pub failovers: u64,
-    /// The events that lost writes or could have.
+    /// The events that caused, or could have caused, writes to be lost.
     pub events: Vec<Event>,
     /// The acknowledged writes that were lost.
     pub losses: Vec<Loss>,
@@ -87,7 +88,7 @@ pub enum Figure {
     LostByFailover,
     /// Writes lost because a stale master acknowledged them.
     LostByMerge,
-    /// Writes lost for no observed reason.
+    /// Writes lost for an unknown reason.
     LostUnseen,
     /// Writes that are present but were never acknowledged.
     Applied,

@@ -5,14 +5,14 @@ use sim_store::time::Time;
 /// A sentinel that sorts after every real alarm.
 const UNSET: (Time, u32) = (Time(u64::MAX), u32::MAX);
 
-/// A set of timers with at most one per client.
+/// A set of timers, with at most one timer per client.
 ///
-/// A client's deadline moves with every command. Leaving its alarm in place to fire early is
-/// cheaper than resetting it each time.
+/// A client's deadline changes with every command. It is cheaper to let the old alarm fire early
+/// than to reset the alarm each time.
 #[derive(Debug)]
 pub(crate) struct Alarms {
-    /// A tournament tree. The second half holds each client's alarm, and entry `i` is the earlier of entries `2 * i` and
-    /// `2 * i + 1`, so entry 1 is the earliest.
+    /// A tournament tree. The second half of the vector holds the alarm of each client. Entry `i`
+    /// is the earlier of entries `2 * i` and `2 * i + 1`, so entry 1 is the earliest alarm.
     tree: Vec<(Time, u32)>,
 }
 
@@ -27,7 +27,8 @@ impl Alarms {
         Some(self.tree[1]).filter(|&first| first != UNSET)
     }
 
-    /// Like [`set`](Alarms::set), but keeps an earlier alarm.
+    /// Like [`set`](Alarms::set), but does nothing if the client's current alarm is earlier than
+    /// the new alarm.
     #[inline]
     pub(crate) fn bring_forward(&mut self, client: usize, alarm: Option<Time>) {
         let current = self.tree[self.tree.len() / 2 + client];

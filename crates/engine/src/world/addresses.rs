@@ -7,7 +7,8 @@ use crate::world::{Fault, FaultError, Program, World};
 use sim_store::id::Endpoint;
 
 impl<P: Program> World<P> {
-    /// Changes the address of a stopped node, taking it over from any previous owner.
+    /// Changes the address of a stopped node. If another node previously had the address, this node
+    /// takes it over.
     ///
     /// # Errors
     /// Returns an error if the node is running or a running node has that address.
@@ -26,7 +27,8 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Routes a node's address to it. Another node may have taken the address while it was down.
+    /// Routes traffic for a node's address to that node. Another node may have taken over the
+    /// address while this node was down.
     pub(super) fn claim_address(&mut self, node: NodeNo) {
         let address = self.address(node);
         let (ip, port) = (address.ip(), address.port());
@@ -45,7 +47,7 @@ impl<P: Program> World<P> {
         SocketAddr::new(setup.ip, setup.config.port)
     }
 
-    /// Checks that no other running node has an address.
+    /// Checks that no other running node is using the address.
     ///
     /// # Errors
     /// Returns an error if the address is in use.

@@ -1,4 +1,4 @@
-//! A pool of boxes, which avoids an allocation for most messages.
+//! A pool of reusable boxes, so that most messages can be sent without allocating.
 
 /// A free list of boxes.
 #[derive(Debug)]

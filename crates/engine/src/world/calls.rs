@@ -87,7 +87,8 @@ impl<P: Program> World<P> {
             return;
         }
         if !call.connected && !call.connect_timed_out {
-            // Redis does not notice the connect timeout, and waits a second time in the write.
+            // Redis does not notice that the connect timed out, so it waits for the timeout a
+            // second time when it writes.
             call.connect_timed_out = true;
             return self.reset_call_timeout(node);
         }

@@ -45,7 +45,7 @@ pub struct WorkloadClient {
     pub workload: u32,
     /// The client's index within the workload.
     pub client: u32,
-    /// The workload's index for the server endpoint.
+    /// The index of the server in the workload's endpoint table.
     pub place: u32,
 }
 
@@ -64,8 +64,8 @@ pub enum ClientOwner {
 pub struct ClientNotification {
     pub client: ClientNo,
     pub event: ClientEvent,
-    /// The simulation event that produced this one. The owner passes it to [`World::react_to`]
-    /// before responding.
+    /// The simulation event that caused this client event. The owner passes it to
+    /// [`World::react_to`] before responding.
     pub during: EventId,
 }
 
@@ -75,9 +75,10 @@ pub(crate) struct OpenClients {
     present: BTreeMap<ClientNo, OpenClient>,
     /// The total number of clients created.
     opened: u32,
-    /// The undelivered events of owned connections.
+    /// The undelivered events of connections that have a `ClientOwner`.
     notifications: VecDeque<(ClientOwner, ClientNotification)>,
-    /// The cause to record for client actions, which is only valid at the stored time.
+    /// The event to record as the cause of client actions. It only applies while the clock is at
+    /// the stored time.
     reason: (Time, EventId),
     /// The total number of client events.
     events: u64,
@@ -123,15 +124,15 @@ impl OpenClients {
 /// The destination of a client's events.
 #[derive(Debug, Clone)]
 enum ClientEventSink {
-    /// Events are queued for `client_take`, each with its causing event.
+    /// Events are queued for `client_take`, each paired with the simulation event that caused it.
     Mailbox(VecDeque<(EventId, ClientEvent)>),
     /// Events are routed to an owner.
     Owner(ClientOwner),
 }
 
 impl<P: Program> World<P> {
-    /// Opens a client connection. Commands are buffered until it is established, and its events are
-    /// queued for [`World::client_take`].
+    /// Opens a client connection. Commands are buffered until the connection is established. The
+    /// connection's events are queued for [`World::client_take`].
     pub fn client_connect(&mut self, ip: IpAddr, port: u16) -> ClientNo {
         self.client_connect_at(Site::Clients, ip, port)
     }
@@ -170,8 +171,8 @@ impl<P: Program> World<P> {
         client
     }
 
-    /// Sets the source port that the server reports for a connecting client, to match its real
-    /// socket.
+    /// Sets the source port that the server reports for a connecting client, so that it matches the
+    /// port of the client's real socket.
     pub fn client_set_source_port(&mut self, client: ClientNo, port: u16) {
         if let Some(client) = self.clients.present.get_mut(&client) {
             client.port = Some(port);
@@ -196,23 +197,24 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Starts an event for a client action, attributing it to the current reason.
+    /// Starts an event for a client action, with `World::reason` as its cause.
     fn begin_client_act(&mut self, tag: ExternalTag, client: ClientNo) {
         let reason = self.reason();
         self.begin_external(tag, client.0);
         self.cause = reason;
     }
 
-    /// Returns the event recorded as the cause of client actions. It is set by [`World::react_to`]
-    /// or by taking a client event, and resets when time advances.
+    /// Returns the event that is recorded as the cause of client actions. The cause is set by
+    /// calling [`World::react_to`] or by taking a client event, and is cleared when time advances.
     #[must_use]
     pub fn reason(&self) -> EventId {
         let (at, event) = self.clients.reason;
         if at == self.now { event } else { EventId::OUTSIDE }
     }
 
-    /// Sets the event recorded as the cause of client actions. A client that reacts later or
-    /// interleaves several connections should save the [reason](World::reason) and restore it here.
+    /// Sets the event that is recorded as the cause of client actions. If a client responds later
+    /// or interleaves several connections, it should save the [reason](World::reason) and restore
+    /// it with this method.
     pub fn react_to(&mut self, event: EventId) {
         self.clients.reason = (self.now, event);
     }
@@ -223,8 +225,8 @@ impl<P: Program> World<P> {
         self.clients.present.len()
     }
 
-    /// Returns the outcome of a keepalive probe on a client's connection. A closed connection
-    /// counts as answered.
+    /// Returns the outcome of a keepalive probe on a client's connection. Returns `Probe::Answered`
+    /// if the connection is already closed.
     #[must_use]
     pub fn client_probe(&self, client: ClientNo) -> Probe {
         let link = self.clients.present.get(&client).and_then(|state| state.link);
@@ -241,7 +243,7 @@ impl<P: Program> World<P> {
         Some(event)
     }
 
-    /// Removes and returns the next event of any owned client.
+    /// Removes and returns the next event of any client that has a `ClientOwner`.
     #[inline]
     pub fn take_notification(&mut self) -> Option<(ClientOwner, ClientNotification)> {
         self.clients.notifications.pop_front()
@@ -257,8 +259,8 @@ impl<P: Program> World<P> {
         Some((tool, self.clients.notifications.remove(at)?.1))
     }
 
-    /// Runs until an owned client has an event or a node emits a notice other than a view change.
-    /// If neither happens, advances the clock to `limit` and returns false.
+    /// Runs until there is an event for a `ClientOwner` or a node emits a notice other than a view
+    /// change. If neither happens, advances the clock to `limit` and returns false.
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.
@@ -288,8 +290,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Runs until any client gets an event, for callers that have no `Stage`. If none does,
-    /// advances the clock to `limit` and returns false.
+    /// Runs until any client receives an event. If no client does, advances the clock to `limit`
+    /// and returns false. This is intended for callers that do not use a `Stage`.
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.

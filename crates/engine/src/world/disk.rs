@@ -12,8 +12,9 @@ use sim_store::time::{Span, Time, Wall};
 pub enum DurationModel {
     /// A fixed duration.
     Exactly(Span),
-    /// Between 0.5 and 1.5 times the given duration, with a heavy tail like a real disk: one sample
-    /// in 4 is at least doubled, one in 16 at least quadrupled, and so on.
+    /// A random duration between 0.5 and 1.5 times the given one, with a heavy tail like the
+    /// latency of a real disk. One sample in 4 is at least doubled, one in 16 is at least
+    /// quadrupled, and so on.
     About(Span),
 }
 
@@ -41,7 +42,8 @@ pub struct DiskConfig {
     pub syncs: bool,
     /// Whether a power failure loses unsynced writes.
     pub loses_unsynced: bool,
-    /// Whether a power failure leaves an unsynced nodes.conf half written, instead of reverting it.
+    /// Whether a power failure leaves an unsynced nodes.conf half written. If false, the file
+    /// reverts to its last synced contents.
     pub tears: bool,
     /// Whether a process writes and syncs nodes.conf before sending any messages (§0.1.2).
     pub save_first: bool,
@@ -99,7 +101,8 @@ impl VirtualDisk {
         &self.files
     }
 
-    /// Replaces nodes.conf. If `sync` is given, also starts an `fsync` of that duration.
+    /// Replaces nodes.conf. If `sync` is given, also starts an `fsync` that takes that long to
+    /// complete.
     pub(crate) fn write_config(&mut self, text: FileText, sync: Option<Span>, now: Time) {
         self.write_back(now);
         self.files.nodes_conf = Some(text);
@@ -164,8 +167,8 @@ impl VirtualDisk {
         self.files.keys = keys;
     }
 
-    /// Discards unsynced writes after a power failure. The result determines how much of the
-    /// keyspace survives, and `clock` is the machine's local time.
+    /// Discards unsynced writes after a power failure. `clock` is the machine's local time. The
+    /// return value determines how much of the keyspace survives.
     pub(crate) fn lose_power(&mut self, now: Time, clock: Wall) -> Death {
         if !self.config.loses_unsynced {
             return Death::Killed;
@@ -220,7 +223,8 @@ mod tests {
         assert_eq!(text(&disk), Some("öö öö"));
     }
 
-    /// Writes nodes.conf twice and returns what survives a power failure `after` the second write.
+    /// Writes nodes.conf twice, cuts the power once `after` has elapsed, and returns the contents
+    /// that survive.
     fn surviving_text(config: DiskConfig, fsync: bool, after: Span) -> String {
         let mut disk = disk(config);
         disk.write_config("the first one".into(), Some(Span::ZERO), Time::ZERO);

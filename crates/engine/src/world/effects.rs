@@ -1,4 +1,4 @@
-//! Execution of the effects that processes emit.
+//! Executes the effects that processes emit.
 
 use std::net::IpAddr;
 
@@ -38,8 +38,8 @@ impl<P: Program> World<P> {
         while let Some(effect) = remaining.next() {
             match self.execute_effect(node, effect) {
                 EffectFlow::Continue => {}
-                // The process dies later in this iteration, so treat its blocking calls as already
-                // complete.
+                // The process will be killed later in this event loop iteration, so treat its
+                // blocking calls as already complete.
                 EffectFlow::Defer if death.is_some() => {
                     self.machines[node.index()].disk.end_sync(self.now);
                 }
@@ -60,8 +60,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Orders disk writes relative to sends, and truncates the effects if an armed crash point is
-    /// reached.
+    /// Moves disk writes ahead of sends. If the process reaches an armed crash point, also drops
+    /// the effects that come after the crash point.
     #[inline]
     fn prepare_effects(&mut self, node: NodeNo, effects: &mut Vec<Effect>) -> Option<DeathKind> {
         let writes =

@@ -27,7 +27,8 @@ pub(crate) enum WorldEvent {
     PortsClose(NodeNo, Incarnation),
     /// Switches all further randomness to a new seed.
     Reseed(Seed),
-    /// An event on a connection, which holds a reference that keeps the connection alive.
+    /// An event on a connection. The event holds a reference to the connection, which keeps the
+    /// connection alive.
     Link(LinkId, LinkEvent),
 }
 
@@ -38,16 +39,16 @@ pub(crate) enum LinkEvent {
     Syn,
     /// The SYN-ACK reaches the connecting side, establishing the connection.
     SynAck,
-    /// The reply to a SYN that was sent while no process was listening. The connect still succeeds
-    /// if a listener appeared before the SYN arrived.
+    /// The reply to a SYN that was sent while no process was listening. The connection still
+    /// succeeds if a process started listening before the SYN arrived.
     NoListener,
-    /// The connect fails with an RST or a final timeout.
+    /// The connection attempt fails, either with an RST or because the last SYN timed out.
     Refused,
     /// The SYN is retransmitted with the given attempt number.
     Retry(u32),
     Arrival(Message),
-    /// A retransmission timer, which is ignored unless the oldest buffered message still has this
-    /// send time.
+    /// A retransmission timer. It is ignored unless the oldest buffered message is still the one
+    /// that was sent at the given time.
     Resend(Time),
     /// The kernel discards the unsent data of a closed socket.
     Orphan,
@@ -63,7 +64,7 @@ pub(crate) enum ProcessTimer {
     BootStep,
     /// The child process with this PID exits.
     ChildExit(u32),
-    /// The dataset transfer chunk with this number has been written.
+    /// The given chunk of a dataset transfer has been written.
     TransferDone(u32),
     /// A sleep or other blocking operation ends.
     Awake,

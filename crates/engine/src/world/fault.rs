@@ -112,8 +112,8 @@ impl Fault {
         }
     }
 
-    /// Returns the fault that reverses this one, if any, given the network state before it was
-    /// applied.
+    /// Returns the fault that undoes this fault, if there is one. `baseline` is the state of the
+    /// network before this fault was applied.
     ///
     /// An interceptor that has not matched a message yet stays installed; use
     /// [`World::remove_interception`] to remove it.
@@ -158,7 +158,7 @@ impl Fault {
         })
     }
 
-    /// Returns the tag and subject that represent this fault in the fingerprint.
+    /// Returns the tag and ID that represent this fault in the run's fingerprint.
     pub(super) fn fingerprint_key(&self) -> (ExternalTag, u32) {
         let (tag, node) = match *self {
             Fault::Start(node) => (ExternalTag::Start, node),

@@ -40,8 +40,8 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Crashes a node's process with SIGSEGV. It is unresponsive while it writes its crash report,
-    /// and then exits.
+    /// Crashes a node's process with SIGSEGV. The process is unresponsive while it writes its crash
+    /// report, and then exits.
     ///
     /// # Errors
     /// Returns an error if the node is not running or is already crashing.
@@ -193,8 +193,8 @@ impl<P: Program> World<P> {
         self.machines.get(node.index()).map_or(0, |machine| machine.drift)
     }
 
-    /// Cuts all paths between nodes in different groups. Unlisted nodes form one extra group, and
-    /// clients can still reach every node.
+    /// Cuts all paths between nodes in different groups. Nodes that are not listed form one extra
+    /// group. Clients can still reach every node.
     pub fn partition(&mut self, groups: &[Vec<NodeNo>]) {
         self.apply_network_fault(&Fault::Partition(groups.to_vec()), |paths| {
             paths.partition(groups)
@@ -221,8 +221,8 @@ impl<P: Program> World<P> {
         });
     }
 
-    /// Returns the impaired paths that have carried traffic. If a path is still in use, its
-    /// timestamp is no earlier than the last path change.
+    /// Returns the impaired paths that have carried traffic, each with a timestamp. If a path is
+    /// still in use, its timestamp is no earlier than the most recent change to any path.
     pub fn hits(&self) -> impl Iterator<Item = (Site, Site, Time)> {
         self.network.hits()
     }

@@ -87,18 +87,19 @@ impl Fingerprint {
         self.0 = mixed ^ (mixed >> 29);
     }
 
-    /// Mixes in an event and the ID of the node, link or client that it affects.
+    /// Mixes an event into the hash, along with the ID of the node, link or client that it affects.
     #[inline]
     pub(crate) fn absorb_event(&mut self, tag: EventTag, subject: u32) {
         self.absorb(u64::from(subject) << 8 | tag as u64);
     }
 
-    /// Mixes in an external action and the ID of the node or client that it affects.
+    /// Mixes an external action into the hash, along with the ID of the node or client that it
+    /// affects.
     pub(crate) fn absorb_external(&mut self, tag: ExternalTag, subject: u32) {
         self.absorb((tag as u64) << 32 ^ u64::from(subject));
     }
 
-    /// Mixes in a byte string, prefixed by its length.
+    /// Mixes a length-prefixed byte string into the hash.
     pub fn absorb_bytes(&mut self, bytes: &[u8]) {
         self.absorb(bytes.len() as u64);
         let (words, rest) = bytes.as_chunks();

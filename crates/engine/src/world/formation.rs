@@ -27,8 +27,8 @@ pub struct Formation {
     /// `redis-cli --cluster create` gives every node a distinct config epoch starting from 1.
     pub current_epoch: Option<Epoch>,
     pub start: Start,
-    /// The window over which process starts are randomly spread, so that their crons are not in
-    /// lockstep.
+    /// The processes start at random times within this window, so that their cron ticks do not run
+    /// in lockstep.
     pub spread: Span,
 }
 
@@ -107,16 +107,16 @@ impl Formation {
         !self.absent.contains(&node)
     }
 
-    /// Assigns IDs to the members that lack one, and puts a shared description of the cluster on
-    /// each member's disk.
+    /// Assigns an ID to each member that does not have one, and stores a shared description of the
+    /// cluster on each member's disk.
     pub(crate) fn write_disks(&self, seed: Seed, ids: &mut Ids, nodes: &mut [NodeSetup]) {
         let given: Vec<NodeId> = nodes.iter().filter_map(|node| node.id).collect();
         for node in self.members() {
             nodes[node.index()].id.get_or_insert_with(|| {
                 let mut rng = seed.stream(Purpose::Identity, u64::from(node.0), u64::MAX);
                 let mut ids = std::iter::repeat_with(|| NodeId::random(&mut rng));
-                // Skip explicitly assigned IDs. One copied from an earlier run could otherwise be
-                // generated again for another node.
+                // Skip IDs that were assigned explicitly. Otherwise, an ID that was copied from an
+                // earlier run could be generated again for another node.
                 ids.find(|id| !given.contains(id)).expect("the ID stream is infinite")
             });
         }

@@ -1,4 +1,4 @@
-//! Delivery of inputs to processes, with queueing while a process is blocked or paused.
+//! Delivers inputs to processes. Inputs are queued while a process is blocked or paused.
 
 use crate::network::NodeNo;
 use crate::network::message::{Kind, Message};
@@ -30,8 +30,9 @@ impl<P: Program> World<P> {
         let Some(running) = &mut machine.running else {
             return self.forward_to_remote(node, input);
         };
-        // Versions that act on FAIL in `beforeSleep` must see every FAIL that arrives in the same
-        // iteration, so wait briefly to batch them.
+        // Some versions act on FAIL messages in `beforeSleep`, after reading all the messages that
+        // arrived in the same event loop iteration. Wait briefly so that these messages are handled
+        // as one batch.
         let waits_for_more = !running.is_blocked()
             && is_fail(&input)
             && machine.setup.config.version.has(Rule::FailureActsAtOnce);
@@ -56,9 +57,9 @@ impl<P: Program> World<P> {
 
     /// Resumes a process that may have been blocked or paused.
     ///
-    /// It finishes its deferred effects, runs any overdue cron, and only then reads queued input
-    /// (§0.1.1). The same order applies after SIGCONT, which interrupts the poll without returning
-    /// events.
+    /// The process finishes its deferred effects, runs any overdue cron tick, and only then reads
+    /// queued input (§0.1.1). The same order applies after SIGCONT, which interrupts the poll
+    /// without returning any events.
     pub(super) fn wake(&mut self, node: NodeNo) {
         loop {
             let Some(running) = &mut self.machines[node.index()].running else { return };
@@ -87,8 +88,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Delivers a queued input. Processing time is only charged if more input is waiting, since
-    /// otherwise it is indistinguishable from network latency.
+    /// Delivers a queued input. The time to process the input is only simulated if more input is
+    /// waiting. Otherwise, the delay would be indistinguishable from network latency.
     fn deliver_queued(&mut self, node: NodeNo, input: ProcessInput) {
         let Some(running) = &self.machines[node.index()].running else { return };
         self.out.reads_on = !running.inbox.is_empty();
@@ -289,7 +290,7 @@ impl<P: Program> World<P> {
         self.ticks.push(key, tick);
     }
 
-    /// Handles a process timer, ignoring timers from earlier incarnations.
+    /// Handles a process timer. Timers that were set before the node last restarted are ignored.
     pub(super) fn fire_timer(
         &mut self,
         node: NodeNo,

@@ -1,5 +1,5 @@
-//! Interception of individual messages, which drops the next few of a type on a path or holds the
-//! next one.
+//! Intercepts individual messages. An interception either drops the next few messages of a given
+//! type on a path, or holds back the next such message.
 //!
 //! The network never inspects payloads, so messages are matched here before they reach it. Holding
 //! a message preserves TCP ordering: later data on the same connection queues behind it, and the
@@ -74,13 +74,13 @@ impl<P: Program> World<P> {
         self.interceptors.remove(&filter);
     }
 
-    /// Returns true if any message from one node to another is being held.
+    /// Returns true if any message sent by `from` to `to` is being held.
     #[must_use]
     pub fn is_holding(&self, from: NodeNo, to: NodeNo) -> bool {
         !self.network.stopped_between(from.into(), to.into()).is_empty()
     }
 
-    /// Releases the messages held from one node to another, and returns the number of connections
+    /// Releases the held messages that `from` sent to `to`, and returns the number of connections
     /// affected.
     pub fn release(&mut self, from: NodeNo, to: NodeNo) -> usize {
         self.begin_fault(&Fault::Release(from, to));
@@ -125,7 +125,8 @@ impl<P: Program> World<P> {
         None
     }
 
-    /// Flushes earlier messages that Nagle's algorithm was delaying, so that they are not held too.
+    /// Flushes any earlier messages that were delayed by Nagle's algorithm, so that they are not
+    /// held along with the intercepted message.
     fn flush_earlier_messages(&mut self, link: LinkId) {
         if self.network.is_held_back(link) {
             return;

@@ -1,10 +1,12 @@
 //! A separate queue for cron ticks.
 //!
-//! Ticks dominate an idle cluster and are regular: a process that has just ticked is due again
-//! after nearly every other process. Inserting from the back of a sorted ring therefore only moves
-//! the few entries within the jitter window.
+//! Most events in an idle cluster are cron ticks, and they are very regular: a process that has
+//! just ticked is not due again until nearly every other process has ticked. A new tick therefore
+//! belongs near the back of a sorted ring buffer, and inserting it only moves the few entries
+//! within the jitter window.
 //!
-//! Entries use the same keys as the main queue, so the two merge into one total order.
+//! Entries use the same keys as the main queue, so events from both queues can be merged into a
+//! single total order.
 
 use std::collections::VecDeque;
 

@@ -47,13 +47,15 @@ impl<P: Program> Machine<P> {
 }
 
 impl<P: Program> World<P> {
-    /// Starts a process on an idle machine and executes its initial effects.
+    /// Starts a process on a machine that is not running one, and executes the process's initial
+    /// effects.
     pub(super) fn spawn(&mut self, node: NodeNo) {
         self.boot(node);
         self.execute_effects(node);
     }
 
-    /// Creates a process on an idle machine, leaving its initial effects in the outbox.
+    /// Creates a process on a machine that is not running one. The process's initial effects are
+    /// left in the outbox.
     pub(super) fn boot(&mut self, node: NodeNo) {
         let subject = u64::from(node.0);
         self.close_ports(node);
@@ -141,7 +143,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Starts the crash report, during which the process handles nothing else.
+    /// Makes a process start writing its crash report. The process handles no input during that
+    /// time.
     pub(super) fn begin_crash(&mut self, node: NodeNo) {
         if self.observers.wants.faults {
             self.record(RecordPayload::Crashed { node });
@@ -208,8 +211,8 @@ impl<P: Program> World<P> {
         self.review_bulk_change();
     }
 
-    /// Closes the listening sockets of a killed process. The kernel closes them after its other
-    /// sockets, so a peer that connects in between is accepted and then reset.
+    /// Closes the listening sockets of a killed process. The kernel closes these after the
+    /// process's other sockets, so a connection that arrives in between is accepted and then reset.
     pub(super) fn close_ports(&mut self, node: NodeNo) {
         if !std::mem::take(&mut self.machines[node.index()].ports_linger) {
             return;

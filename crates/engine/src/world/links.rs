@@ -22,7 +22,8 @@ impl<P: Program> World<P> {
         self.attempt(self.current, dial.link, 0);
     }
 
-    /// Sends a SYN, attributing it to the event `by` that started the connect.
+    /// Sends a SYN. `by` is the event that started the connection attempt, and is recorded as the
+    /// cause.
     fn attempt(&mut self, by: EventId, link: LinkId, attempt: u32) {
         let (at, what) = match self.network.attempt(self.now, link, attempt) {
             Attempt::Arrives(at) => (at, LinkEvent::Syn),
@@ -59,8 +60,8 @@ impl<P: Program> World<P> {
         self.schedule_for(self.cause, link, at, answer);
     }
 
-    /// Handles the reply to a SYN that was sent while nothing was listening. The connect succeeds
-    /// if a listener appeared before the SYN arrived.
+    /// Handles the reply to a SYN that was sent while nothing was listening. The connection
+    /// succeeds if a process started listening before the SYN arrived.
     pub(super) fn syn_without_listener(&mut self, link: LinkId) {
         let arrived = self.network.connection(link).last_arrival(link);
         match self.network.listener(link).filter(|listener| listener.since <= arrived) {
@@ -97,7 +98,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Handles a connect that was refused or timed out.
+    /// Handles a connection attempt that was refused or timed out.
     pub(super) fn refused(&mut self, link: LinkId) {
         self.fingerprint.absorb_event(EventTag::Refused, link.0);
         let connection = self.network.connection(link);
@@ -179,7 +180,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Flushes the messages buffered at an end, unless it is stopped.
+    /// Flushes the send buffer of a connection end, unless that end has been stopped.
     pub(super) fn send_held(&mut self, from: LinkId) {
         if self.network.is_stopped(from) {
             return;
@@ -190,8 +191,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Handles a retransmission timer. If the path has been cut again, this does nothing, and
-    /// restoring the path sets a new timer.
+    /// Handles a retransmission timer. This does nothing if the path has been cut again. In that
+    /// case, a new timer is set when the path is restored.
     pub(super) fn resend(&mut self, link: LinkId, since: Time) {
         self.fingerprint.absorb_event(EventTag::Resend, link.0);
         if self.network.resends_at(self.now, link).is_some_and(|(_, held)| held == since) {
@@ -252,7 +253,8 @@ impl<P: Program> World<P> {
         self.release_if_finished(link);
     }
 
-    /// Marks an end as closed after it has observed the loss of the connection.
+    /// Marks one end of a connection as closed, once that end has detected that the connection was
+    /// lost.
     #[inline]
     pub(super) fn forget_end(&mut self, link: LinkId) {
         self.network.connection_mut(link).end_mut(link).state = EndState::Closed;

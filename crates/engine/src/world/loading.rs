@@ -1,5 +1,5 @@
-//! Input handling while a process loads a dataset. The process is blocked, except for brief polls
-//! of its input or blocking reads from one connection (15.37).
+//! Input handling while a process loads a dataset. During loading, the process is blocked, except
+//! when it briefly polls for input or does a blocking read on one connection (15.37).
 
 use crate::network::message::Kind;
 use crate::network::{Network, NodeNo};
@@ -37,7 +37,8 @@ impl<P: Program> RunningProcess<P> {
 }
 
 impl<P: Program> World<P> {
-    /// Blocks a process for one chunk of loading, after which it polls its input and continues.
+    /// Blocks a process while it loads one chunk of a dataset. The process then polls for input and
+    /// continues loading.
     pub(super) fn load_for(&mut self, node: NodeNo, span: Span) {
         self.make_busy(node, Busy::Sleeping);
         if let Some(running) = &mut self.machines[node.index()].running {

@@ -91,7 +91,7 @@ pub(crate) enum Busy {
 pub(crate) struct SyncCall {
     pub(crate) link: LinkId,
     pub(crate) connected: bool,
-    /// Whether the connect has timed out and the process has gone on to write anyway.
+    /// Whether the connection attempt has timed out and the process has started writing anyway.
     pub(crate) connect_timed_out: bool,
     pub(crate) timeout: Span,
     /// The ID of the current timeout. Earlier timers are ignored.
@@ -190,8 +190,8 @@ impl<P> RunningProcess<P> {
         !self.is_blocked() && !self.load_step_due && std::mem::take(&mut self.tick_overdue)
     }
 
-    /// Returns true if an input is accepted even while blocked. This covers the target of a
-    /// blocking read, and SIGTERM during loading.
+    /// Returns true if the process accepts this input even while it is blocked. This applies to the
+    /// input that a blocking read is waiting for, and to SIGTERM during loading.
     pub(crate) fn accepts_while_blocked(&self, input: &ProcessInput) -> bool {
         let loads = self.load_step_due || matches!(self.busy, Busy::Reading(..));
         !self.paused
@@ -204,8 +204,8 @@ impl<P> RunningProcess<P> {
             }
     }
 
-    /// Reorders the inbox as a resumed process would read it, draining one connection at a time in
-    /// order of first arrival.
+    /// Sorts the inbox into the order in which a resumed process would read it. The process drains
+    /// one connection at a time, starting with the connection that received data first.
     pub(crate) fn sort_by_connection(&mut self) {
         let mut firsts = BTreeMap::new();
         let inbox = std::mem::take(&mut self.inbox).into_iter().enumerate();

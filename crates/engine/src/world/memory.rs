@@ -13,11 +13,11 @@ use sim_store::resp3::Reply;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OverrunPolicy {
     Continue,
-    /// Stop the run once the ledger's refusal count exceeds this value.
+    /// Stop the run once the number of refused allocations exceeds `refusals`.
     Stop {
         refusals: u64,
     },
-    /// The run has stopped, and this is the event budget to restore if it resumes.
+    /// The run has stopped. `event_budget` is the budget to restore if the run resumes.
     Stopped {
         event_budget: u64,
     },
@@ -42,7 +42,8 @@ impl<P: Program> World<P> {
         matches!(self.overrun, OverrunPolicy::Stopped { .. }).then(|| self.out.memory.exceeded())
     }
 
-    /// Recounts memory before a command if some may have been freed since the last count.
+    /// Recomputes memory usage before a command runs, if any memory may have been freed since usage
+    /// was last computed.
     #[inline]
     pub(super) fn review_memory(&mut self) {
         if self.out.memory.begin_command() {
@@ -50,8 +51,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Recounts memory if the estimate is too coarse, and stops the run if an allocation was
-    /// refused.
+    /// Recomputes memory usage if the running estimate has become too inaccurate, and stops the run
+    /// if an allocation was refused.
     #[inline]
     pub(super) fn enforce_memory_budget(&mut self) {
         if self.out.memory.is_census_due() {
@@ -60,19 +61,19 @@ impl<P: Program> World<P> {
         self.stop_if_refused();
     }
 
-    /// Recounts memory after a dataset is copied or freed, unless usage is negligible.
+    /// Recomputes memory usage after a dataset is copied or freed, unless usage is negligible.
     pub(super) fn review_bulk_change(&mut self) {
         if self.out.memory.used() > self.out.memory.slack() {
             self.recount_memory();
         }
     }
 
-    /// Charges a reply to the budget, replacing it with an error if redis-cli would need too much
-    /// memory to print it.
+    /// Counts a reply against the memory budget. If redis-cli would need too much memory to print
+    /// the reply, it is replaced with an error.
     #[inline]
     pub(super) fn admit_reply(&mut self, link: LinkId, reply: &mut Reply) {
-        /// Escaping can expand a byte to four characters, and the text is copied on its way to the
-        /// transcript.
+        /// Escaping can expand each byte to four characters, and the text is copied again when it
+        /// is added to the transcript.
         const PRINTED_FACTOR: u64 = 12;
         let bytes = reply.footprint();
         if bytes > self.out.memory.slack()
@@ -103,8 +104,8 @@ impl<P: Program> World<P> {
         for machine in &mut self.machines {
             tally.objects += 1;
             let Some(running) = &mut machine.running else {
-                // Only count the disk of a stopped node, because a running process includes its own
-                // files.
+                // Only count the disk if the node is stopped. The total for a running process
+                // already includes its files.
                 tally.all(&machine.disk.files().keys);
                 continue;
             };

@@ -116,7 +116,8 @@ pub struct World<P: Program = Node> {
     armed: BTreeMap<NodeNo, Armed>,
     disk_config: DiskConfig,
     slow_disks: BTreeMap<NodeNo, SlowDisk>,
-    /// The index of the current event loop iteration, among those a process runs at one instant.
+    /// The index of the current event loop iteration. A process can run several iterations at the
+    /// same instant.
     pass: u8,
     /// The saved disk snapshot of each node.
     snapshots: BTreeMap<NodeNo, Snapshot>,
@@ -331,7 +332,8 @@ impl<P: Program> World<P> {
         (next != EventKey::NEVER).then_some(next.at)
     }
 
-    /// Processes the next event if it is due by `limit`. Returns false if there is none.
+    /// Processes the next event if it is due at or before `limit`. Returns false if no event is
+    /// due.
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.

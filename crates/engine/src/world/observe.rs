@@ -37,7 +37,7 @@ pub trait Observer {
     fn record(&mut self, record: &Record<'_>, ids: &Ids);
 }
 
-/// Allows an observer to be read from outside while the world holds it.
+/// Allows other code to access an observer after it has been registered with the world.
 impl<T: Observer> Observer for Rc<RefCell<T>> {
     fn wants(&self) -> Wants {
         self.borrow().wants()
@@ -250,8 +250,8 @@ pub enum RecordPayload<'a> {
     ClientDials { client: ClientNo, to: SocketAddr },
     /// A client sent a command. The record's cause is the event that the client was reacting to.
     ClientSends { client: ClientNo, args: &'a Args },
-    /// A client received a reply or a change of connection state. The record's cause is the event
-    /// that sent it.
+    /// A client received a reply, or the state of its connection changed. The record's cause is the
+    /// event that sent the message.
     ClientHears { client: ClientNo, event: &'a ClientEvent },
     /// A node wrote its nodes.conf.
     Saved {

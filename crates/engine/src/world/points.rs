@@ -1,8 +1,9 @@
 //! Crash points, which kill a process partway through one event loop iteration.
 //!
-//! An iteration decides and logs, writes nodes.conf, syncs it, and only then sends (§0.1.2). The
-//! position of the crash determines what survives on disk and what peers have received. An armed
-//! point fires the next time the process reaches it.
+//! In each iteration, a process makes its decisions and logs them, writes nodes.conf, syncs the
+//! file, and only then sends its messages (§0.1.2). The position of the crash determines what
+//! survives on disk and what peers have received. An armed crash point fires the next time the
+//! process reaches it.
 
 use std::slice;
 
@@ -26,8 +27,8 @@ pub enum Point {
     AfterSave,
     /// Just before sending a packet of the given type, or of any type if `None`.
     BeforeSend(Option<MessageType>),
-    /// On reaching this state of an atomic slot migration, after any resulting writes but before
-    /// any sends.
+    /// When an atomic slot migration reaches the given state, after any resulting disk writes but
+    /// before any messages are sent.
     At(Milestone),
 }
 
@@ -48,7 +49,7 @@ pub struct Armed {
 }
 
 impl Point {
-    /// Returns true if an iteration with these effects reaches the point.
+    /// Returns true if an event loop iteration that produces these effects reaches the crash point.
     fn is_reached(self, effects: &[Effect]) -> bool {
         effects.iter().any(|effect| match (self, effect) {
             (Point::AfterVote, Effect::Send(_, packet)) => packet.kind == MessageType::AuthAck,
@@ -62,8 +63,8 @@ impl Point {
         })
     }
 
-    /// Returns true if the effect happens before this point. At `BeforeFsync`, this also strips the
-    /// sync from a save.
+    /// Returns true if the effect happens before this crash point. For `BeforeFsync`, this also
+    /// clears the `fsync` flag of a `SaveConfig` effect.
     fn comes_after(self, effect: &mut Effect) -> bool {
         match effect {
             Effect::Log { .. } | Effect::Notice(_) | Effect::SyncKeys => true,
@@ -76,8 +77,8 @@ impl Point {
     }
 }
 
-/// Truncates the effects at a crash point, for when `save_first` is off and they run in emission
-/// order.
+/// Drops the effects that come after a crash point. This is used when `save_first` is off, so
+/// effects run in the order in which they were emitted.
 fn truncate_in_emission_order(point: Point, effects: &mut Vec<Effect>) {
     let Some(at) = effects.iter().position(|effect| point.is_reached(slice::from_ref(effect)))
     else {
@@ -120,7 +121,7 @@ pub(super) fn write_before_sending(effects: &mut [Effect], save_first: bool) {
 }
 
 impl<P: Program> World<P> {
-    /// Arms a crash point, killing the node the next time it gets there.
+    /// Arms a crash point. The node is killed the next time it reaches that point.
     ///
     /// # Errors
     /// Returns an error if the node is not running or already has a point armed.
@@ -150,8 +151,8 @@ impl<P: Program> World<P> {
         self.armed.get(&node).copied()
     }
 
-    /// If the effects reach the node's crash point, drops those after it and returns how the
-    /// process dies.
+    /// Checks whether the effects reach the node's crash point. If so, drops the effects that come
+    /// after the crash point and returns how the process dies.
     pub(super) fn apply_crash_point(
         &mut self,
         node: NodeNo,
@@ -215,8 +216,8 @@ mod tests {
         }
     }
 
-    /// Returns the effects of a vote that precede a point: `l`og, `s`end, `w`rite, or write and
-    /// s`y`nc.
+    /// Returns the effects of granting a vote that happen before the crash point, one letter each:
+    /// `l` for a log line, `s` for a send, `w` for a write and `y` for a write followed by a sync.
     fn done(point: Point) -> String {
         let mut effects = vec![send(MessageType::AuthAck), log(), save(true)];
         write_before_sending(&mut effects, true);

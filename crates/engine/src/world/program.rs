@@ -27,8 +27,8 @@ pub trait Program: Sized {
         false
     }
 
-    /// Initialises the process as a member of a converged cluster. `links` has its open link to
-    /// each member, in member order.
+    /// Initialises the process as a member of a converged cluster. `links` contains the process's
+    /// open link to each member, in the order of the member list.
     fn settle(&mut self, _links: &[Option<LinkId>], _ctx: &mut Ctx<'_>) {}
 
     /// Attaches an already synchronised replica to this master, and returns the dataset that the

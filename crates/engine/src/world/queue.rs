@@ -3,9 +3,9 @@
 //! Events are ordered by time and then by a unique ID assigned on insertion, so the order is total.
 //! A duplicate key is an engine bug and causes a panic.
 //!
-//! The next few events are kept in a sorted vector, and later ones in a hierarchical timing wheel.
-//! When many events share one tick, as happens when real clients pipeline commands, the overflow
-//! goes into a binary heap.
+//! The next few events are kept in a sorted vector, and later events are kept in a hierarchical
+//! timing wheel. If too many events fall in the same tick, the excess goes into a binary heap. This
+//! happens when real clients pipeline commands.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
@@ -35,7 +35,8 @@ const SLOTS: usize = 1 << SLOT_BITS;
 /// The number of wheels needed to cover the full range of `Time`.
 const WHEELS: usize = (u64::BITS - TICK_BITS).div_ceil(SLOT_BITS) as usize;
 
-/// The target size of the sorted vector. At twice this size, the later half is evicted.
+/// The target length of the sorted vector. When the vector grows to twice this length, the later
+/// half of its events is evicted.
 const SORTED_TARGET: usize = 16;
 
 /// The terminator of a linked list in the slab.
@@ -47,7 +48,8 @@ pub struct Queue<T> {
     /// The earliest events, sorted latest first. They precede everything in the heap and the
     /// wheels.
     soon: Vec<(EventKey, T)>,
-    /// The overflow from the current tick, which precedes everything in the wheels.
+    /// The events in the current tick that did not fit in `soon`. They precede everything in the
+    /// wheels.
     overflow: OverflowHeap,
     wheels: Wheels<T>,
 }
@@ -260,8 +262,8 @@ impl<T> Wheels<T> {
         entry.item.take()
     }
 
-    /// Links an entry into the wheel selected by the highest bit in which its tick differs from the
-    /// current one.
+    /// Links an entry into a wheel. The wheel is chosen by the highest bit in which the entry's
+    /// tick differs from the current tick.
     #[inline]
     fn put_into_slot(&mut self, key: EventKey, at: u32) {
         let tick = tick_of(key);
@@ -423,7 +425,8 @@ mod tests {
             prop_assert!(rest.eq(model));
         }
 
-        /// Pushes land any distance after the last popped event, and occasionally before it.
+        /// Events are pushed at arbitrary times after the last popped event, and occasionally
+        /// before it.
         #[test]
         fn items_pop_by_time_then_id(
             steps in prop::collection::vec(

@@ -1,8 +1,9 @@
 //! Real servers that take part in a simulation as nodes.
 //!
-//! A remote node has a site in the simulated network, so it can be partitioned like any other.
-//! Traffic that reaches it is passed to the caller as a [`RemoteEvent`], and its output is injected
-//! as a [`RemoteAction`]. Both use the real wire format.
+//! A remote node has a site in the simulated network, so it can be partitioned like any other node.
+//! Traffic that reaches the node is passed to the caller as a [`RemoteEvent`]. The server's output
+//! is injected into the simulation as a [`RemoteAction`]. Both types carry data in the real wire
+//! format.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -26,7 +27,8 @@ pub type RemoteLink = u32;
 /// An action by a real server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteAction {
-    /// The server at the first address connects to the bus port at the second.
+    /// The server opens a bus connection. The fields are the server's own address and the address
+    /// of the destination bus port.
     Connect(SocketAddr, SocketAddr),
     /// The server accepts a connection.
     Accept,
@@ -77,7 +79,8 @@ impl RemoteServers {
 }
 
 impl<P: Program> World<P> {
-    /// Marks a node that has never been started as a real server listening on its address.
+    /// Marks a node as a real server that listens on the node's address. The node must never have
+    /// been started.
     pub fn make_remote(&mut self, node: NodeNo) {
         let Some(machine) = self.machines.get(node.index()) else { return };
         let (ip, port) = (machine.setup.ip, machine.setup.config.port);
@@ -206,8 +209,8 @@ impl<P: Program> World<P> {
         self.send_packet(node, end, Box::new(packet));
     }
 
-    /// Handles an input for a machine with no simulated process, forwarding it if the node is
-    /// remote.
+    /// Handles an input for a machine that has no simulated process. If the node is a real server,
+    /// the input is forwarded to it.
     #[cold]
     pub(super) fn forward_to_remote(&mut self, node: NodeNo, input: ProcessInput) {
         if !self.remote.has(node) {
@@ -249,7 +252,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Notifies a real server that a connection has closed. Does nothing for other connections.
+    /// Notifies a real server that one of its connections has closed. Does nothing if the
+    /// connection does not belong to a real server.
     pub(super) fn end_remote(&mut self, end: LinkId) {
         self.notify_remote(end, RemoteEvent::Closed);
         self.forget_remote(end);

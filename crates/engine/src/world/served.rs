@@ -17,8 +17,8 @@ pub fn served_by(view: &View) -> SlotSet {
     served(view, &PausedMasters::new(), Time::ZERO)
 }
 
-/// Returns the slots whose master is responsive, has cluster state OK and is not paused for a
-/// failover.
+/// Returns the slots that are being served. A master serves its slots if it is responsive, its
+/// cluster state is OK and it is not paused for a failover.
 pub fn served(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
     let mut served = SlotSet::default();
     for (node, node_view) in view.nodes() {

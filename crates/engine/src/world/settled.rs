@@ -1,7 +1,7 @@
 //! Startup of clusters that are already converged when the run begins.
 //!
-//! Processes boot in zero virtual time, with their bus links open, recent pongs from every peer,
-//! and replicas in sync.
+//! Processes boot in zero virtual time. They start with open bus links and a recent pong from every
+//! peer, and all replicas are already in sync.
 
 use crate::network::message::Kind;
 use crate::network::{Dial, NodeNo, Site};
@@ -13,8 +13,8 @@ use sim_node::table::PeerIx;
 use sim_store::time::Span;
 
 impl<P: Program> World<P> {
-    /// Brings up a converged cluster. If any member fails to start, the others connect normally
-    /// instead.
+    /// Brings up a cluster that is already converged. If any member fails to start, the other
+    /// members connect to each other in the normal way instead.
     pub(super) fn begin_settled(&mut self, formation: &Formation) {
         let members: Vec<NodeNo> = formation.members().collect();
         let present = |node: &NodeNo| formation.is_present(*node);
@@ -76,7 +76,7 @@ impl<P: Program> World<P> {
         self.call_and_execute(node, |program, ctx| program.settle(&links, ctx));
     }
 
-    /// Connects a replica to its master in the synchronised state.
+    /// Connects a replica to its master as if the initial sync had already completed.
     fn attach(&mut self, replica: NodeNo, master: NodeNo) {
         let link = self.open_connection(replica, master, Kind::Replication);
         let end = self.network.link_end(link.other());

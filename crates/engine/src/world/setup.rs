@@ -24,16 +24,16 @@ pub struct Setup {
     pub nodes: Vec<NodeSetup>,
     /// A preformed cluster, whose members the engine starts automatically.
     pub formed: Option<Formation>,
-    /// The time that a crashing process spends writing its report. It is unresponsive meanwhile,
-    /// but its sockets stay open.
+    /// The time that a crashing process spends writing its crash report. During this time, the
+    /// process is unresponsive but its sockets stay open.
     pub crash_report: Span,
     /// The time that a process takes to handle each queued message.
     pub input_takes: Span,
     pub disks: DiskConfig,
     /// The maximum number of events to process.
     pub event_budget: u64,
-    /// The memory limit in bytes for all nodes together. Commands that would exceed it fail with an
-    /// `OOM` error.
+    /// The combined memory limit for all nodes, in bytes. Commands that would exceed the limit fail
+    /// with an `OOM` error.
     pub memory_budget: u64,
 }
 
@@ -46,7 +46,7 @@ pub struct NodeSetup {
     pub config: Config,
     /// The node ID to use if there is no nodes.conf, or `None` to generate one.
     pub id: Option<NodeId>,
-    /// The PIDs of the first processes. Later PIDs are random.
+    /// The PIDs to assign to the node's first few processes. Later processes get random PIDs.
     pub pids: Vec<u32>,
     /// The initial contents of the disk.
     pub disk: Disk,

@@ -3,7 +3,8 @@
 use sim_node::wire::packet::MessageType;
 use sim_store::time::Time;
 
-/// Event and traffic counts. Wall-clock time is left to the caller to measure.
+/// Event and traffic counts. Wall-clock time is not included, so callers must measure it
+/// themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Stats {
     /// The virtual time since the start of the run.

@@ -34,8 +34,8 @@ impl Snapshot {
 }
 
 impl<P: Program> World<P> {
-    /// Sets the duration of each `fsync` on a node, during which its process is blocked. Zero
-    /// restores the default.
+    /// Sets how long each `fsync` takes on a node. The node's process is blocked during an `fsync`.
+    /// Zero restores the default.
     ///
     /// # Errors
     /// Returns an error if the node does not exist.
@@ -65,7 +65,8 @@ impl<P: Program> World<P> {
         self.slow_disks.get(&node).map(|disk| disk.has_blocked)
     }
 
-    /// Returns the busy state and duration for an `fsync` that starts now.
+    /// Returns how long an `fsync` that starts now will take, along with the process's `Busy` state
+    /// during that time.
     pub(super) fn begin_sync(&mut self, node: NodeNo) -> (Busy, Span) {
         match self.slow_disks.get_mut(&node) {
             Some(disk) => {
@@ -76,7 +77,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Returns the busy state and duration for a write of nodes.conf that starts now.
+    /// Returns how long a write of nodes.conf that starts now will take, along with the process's
+    /// `Busy` state during that time.
     pub(super) fn begin_write(&self, node: NodeNo) -> (Busy, Span) {
         (Busy::Working, self.disk_config.write_takes.sample(self.disk_rng(node)))
     }
@@ -110,7 +112,8 @@ impl<P: Program> World<P> {
         self.check_node(node)?;
         let whole = self.nodes_conf(node);
         let disk = &mut self.machines[node.index()].disk;
-        // A preformed member's nodes.conf is implicit, so write it out before truncating it.
+        // A member of a preformed cluster has no actual nodes.conf text until it saves one, so
+        // write the file out before truncating it.
         if let Some(whole) = whole {
             disk.write_config(whole.into(), None, self.now);
         }

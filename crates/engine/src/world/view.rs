@@ -4,8 +4,8 @@
 //! run. Roles, slots and epochs require a subscription to [view changes](Wants::beliefs);
 //! everything else only needs [`View::BRIEF`].
 //!
-//! A node that is blocked on its disk publishes its changes once the write completes, which is also
-//! when it resumes replying.
+//! If a node is blocked on a disk write, its changes become visible once the write completes. This
+//! is also when the node starts replying again.
 //!
 //! ```
 //! use std::{cell::RefCell, net::Ipv4Addr, rc::Rc};
@@ -54,7 +54,7 @@ use sim_store::time::Millis;
 #[warn(missing_docs)]
 pub struct View {
     nodes: Vec<NodeView>,
-    /// The node that most recently used each node ID, indexed by `NodeIx`.
+    /// For each node ID, the node that most recently used it. This is indexed by `NodeIx`.
     names: Vec<Option<NodeNo>>,
 }
 
@@ -83,7 +83,8 @@ static UNKNOWN_NODE: NodeView = NodeView::new(None);
 
 #[warn(missing_docs)]
 impl View {
-    /// The subscription needed for everything except roles, slots, epochs and failure reports.
+    /// The records that an observer must subscribe to in order to track everything except roles,
+    /// slots, epochs and failure reports.
     pub const BRIEF: Wants = Wants {
         log: None,
         packets: false,
@@ -95,7 +96,7 @@ impl View {
         disk: false,
     };
 
-    /// The subscription needed for a complete view.
+    /// The records that an observer must subscribe to in order to build a complete view.
     pub const FULL: Wants = Wants { beliefs: true, ..View::BRIEF };
 
     /// Updates the view from a record.
@@ -323,7 +324,7 @@ impl NodeView {
         self.failed.contains(&node)
     }
 
-    /// Returns the masters from which this node has a failure report about the peer.
+    /// Returns the masters that have reported the peer as failing to this node.
     pub fn reporters(&self, about: NodeIx) -> impl Iterator<Item = NodeIx> {
         let reports = self.reports.range((about, NodeIx(0))..=(about, NodeIx(u32::MAX)));
         reports.map(|&(_, by)| by)
@@ -340,7 +341,8 @@ impl NodeView {
         self.known.iter().copied()
     }
 
-    /// Returns the role that this node records for a peer or for itself.
+    /// Returns the role of the given node, according to this node. The given node may be this node
+    /// itself.
     #[must_use]
     pub fn role_of(&self, node: NodeIx) -> NodeRole {
         self.roles.get(&node).copied().unwrap_or_default()
@@ -357,7 +359,8 @@ impl NodeView {
         self.slots.runs().iter().any(|run| run.owner == node)
     }
 
-    /// Returns the masters that own slots in this node's view, which are the ones entitled to vote.
+    /// Returns the masters that own slots in this node's view. Only these masters can vote in a
+    /// failover election.
     #[must_use]
     pub fn voters(&self) -> SmallVec<[NodeIx; 8]> {
         let mut voters = SmallVec::new();
@@ -369,7 +372,8 @@ impl NodeView {
         voters
     }
 
-    /// Returns the config epoch that this node records for a peer or for itself.
+    /// Returns the config epoch of the given node, according to this node. The given node may be
+    /// this node itself.
     #[must_use]
     pub fn config_epoch_of(&self, node: NodeIx) -> Epoch {
         self.config_epochs.get(&node).copied().unwrap_or_default()

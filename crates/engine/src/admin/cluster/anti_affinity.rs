@@ -2,8 +2,8 @@
 //! each other (cli §5.5).
 //!
 //! The search swaps replicas at random and keeps any swap that does not raise the cost. If all
-//! nodes share one host, this only shuffles them. It tries up to 500 swaps per node, so [`Layout`]
-//! updates the cost incrementally.
+//! nodes are on the same host, the search only shuffles the replicas. Up to 500 swaps are tried per
+//! node, so [`Layout`] updates the cost incrementally.
 
 mod layout;
 
@@ -51,8 +51,8 @@ impl<H: Host> Manager<'_, H> {
         )
     }
 
-    /// Swaps the masters of an offending replica and a random other replica, unless that raises the
-    /// cost. Returns false if there is no pair to swap.
+    /// Picks a badly placed replica and another replica at random, and swaps their masters unless
+    /// the swap raises the cost. Returns false if there is no pair to swap.
     fn try_swap(&mut self, layout: &mut Layout) -> bool {
         let Some(first) = self.pick(layout.count_offenders()) else { return false };
         let first = layout.offender(first);

@@ -1,5 +1,5 @@
-//! Atomic slot migration. From Redis 8.10, redis-cli uses it automatically if every node supports
-//! it, with one task per source node.
+//! Atomic slot migration. Starting with Redis 8.10, redis-cli migrates slots atomically if every
+//! node supports this. It creates one migration task per source node.
 
 use super::load::text_of;
 use super::{Host, Manager, MemberIx, Stop};
@@ -81,8 +81,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Returns the state of a migration task on a node, or an empty string if the task is unknown
-    /// there.
+    /// Returns the state of a migration task on a node, or an empty string if the node has no such
+    /// task.
     async fn task_state(&mut self, node: MemberIx, task: &str) -> Option<String> {
         let reply = self.send(node, args(["CLUSTER", "MIGRATION", "STATUS", "ID", task])).await?;
         let Reply::Array(tasks) = reply else { return None };

@@ -1,4 +1,4 @@
-//! The `backup` subcommand, which saves an RDB file per master and the cluster topology (cli §16).
+//! The `backup` subcommand, which saves the cluster topology and one RDB file per master (cli §16).
 
 use super::model::{ClusterMember, OpenSlotEntry};
 use super::{Host, Manager, MemberIx, Stop};

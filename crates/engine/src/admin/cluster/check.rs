@@ -1,7 +1,7 @@
 //! The cluster check, which verifies that the nodes agree on slot ownership, that no slots are open
 //! and that all slots are covered (cli §4).
 //!
-//! `fix` runs the same check and repairs problems along the way. Its result is that of the last
+//! `fix` runs the same check and repairs problems along the way. It returns the result of the last
 //! repair.
 
 use super::hash_order::HashOrdered;
@@ -79,7 +79,7 @@ impl<H: Host> Manager<'_, H> {
         (!owners.is_empty()).then(|| owners.join("|"))
     }
 
-    /// Reports open slots and, when fixing, repairs them. Returns `None` if no slot is open.
+    /// Reports open slots, and repairs them if `fixing` is set. Returns `None` if no slot is open.
     async fn check_open_slots(&mut self) -> Result<Option<bool>, Stop> {
         self.info(">>> Check for open slots...\n");
         let mut open = HashOrdered::new();
@@ -116,8 +116,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(Some(verdict))
     }
 
-    /// Reports uncovered slots and, when fixing, repairs them. Returns `None` if all slots are
-    /// covered.
+    /// Reports uncovered slots, and repairs them if `fixing` is set. Returns `None` if all slots
+    /// are covered.
     async fn check_coverage(&mut self) -> Result<Option<bool>, Stop> {
         self.info(">>> Check slots coverage...\n");
         let mut covered = SlotSet::default();

@@ -1,5 +1,5 @@
-//! The `create` subcommand, which plans masters, slots and replicas and then configures the nodes
-//! (cli §5).
+//! The `create` subcommand, which chooses the masters, assigns slots and replicas to them, and then
+//! configures the nodes (cli §5).
 
 use super::join::JOIN_DELAY;
 use super::model::slot_number;
@@ -50,8 +50,8 @@ impl<H: Host> Manager<'_, H> {
         self.check_can_join(node).await
     }
 
-    /// Returns the number of masters to create. With fewer than three, redis-cli fails and
-    /// valkey-cli asks for confirmation (cli §5.2).
+    /// Returns the number of masters to create. If there would be fewer than three, redis-cli
+    /// fails, while valkey-cli asks for confirmation (cli §5.2).
     async fn count_masters(&mut self, replicas: i32) -> Result<usize, Stop> {
         let total = self.nodes.len();
         let each = i64::from(replicas) + 1;
@@ -149,8 +149,8 @@ impl<H: Host> Manager<'_, H> {
         self.print(line);
     }
 
-    /// Configures the nodes, joins them and runs a final cluster check, whose result is ignored
-    /// (cli §5.6).
+    /// Configures the nodes, joins them into a cluster and runs a final cluster check. The result
+    /// of the check is ignored (cli §5.6).
     async fn apply(&mut self) -> Result<(), Stop> {
         for node in self.all() {
             self.flush(node).await;
@@ -174,8 +174,9 @@ impl<H: Host> Manager<'_, H> {
         succeeded(self.check_cluster(true).await).map(drop)
     }
 
-    /// Sends a node its planned configuration. A replica stays dirty if `CLUSTER REPLICATE` fails,
-    /// which happens until it knows its master. The reply to `CLUSTER ADDSLOTS` is ignored.
+    /// Sends the planned configuration to a node. `CLUSTER REPLICATE` fails until the replica has
+    /// learned about its master, and the replica stays marked as dirty in that case. The reply to
+    /// `CLUSTER ADDSLOTS` is ignored.
     async fn flush(&mut self, node: MemberIx) {
         let member = &self[node];
         if !member.dirty {
@@ -188,8 +189,8 @@ impl<H: Host> Manager<'_, H> {
             return;
         }
         let mut command = args(["CLUSTER", "ADDSLOTS"]);
-        // Send only `slot_count` slots, even if the set also contains slots from before the
-        // assignment.
+        // Send only `slot_count` slots. The set may be larger if the node already had slots before
+        // `create` assigned any.
         let count = usize::try_from(member.slot_count).unwrap_or(0);
         command.extend(member.slots.iter().take(count).map(|slot| slot.to_string().into_bytes()));
         self.send(node, command).await;

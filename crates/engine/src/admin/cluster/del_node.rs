@@ -1,5 +1,5 @@
-//! The `del-node` subcommand, which makes every other node forget a node and then resets that node
-//! (cli §7).
+//! The `del-node` subcommand, which removes a node from the cluster with `CLUSTER FORGET` and then
+//! resets it (cli §7).
 
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::release::REMOVES_UNREACHABLE;

@@ -1,4 +1,4 @@
-//! Repair of slots that no node serves (cli §12.3).
+//! Repairs slots that are not served by any node (cli §12.3).
 
 use super::hash_order::HashOrdered;
 use super::model::{ranges_text, slot_number};
@@ -140,8 +140,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Assigns a slot to the node that holds most of its keys, and migrates the remaining keys
-    /// there.
+    /// Assigns a slot to the node that holds the most keys in it, and migrates the remaining keys
+    /// to that node.
     async fn consolidate(&mut self, uncovered: &Uncovered) -> Result<(), Stop> {
         let slot = uncovered.slot;
         let target = self.with_most_keys(&uncovered.holders, slot).await.ok_or(Stop::Failed)?;

@@ -1,4 +1,4 @@
-//! Repair of slots left in the migrating or importing state (cli §12.2).
+//! Repairs slots that were left in the migrating or importing state (cli §12.2).
 
 use super::model::OpenSlotEntry;
 use super::move_slot::{MoveMode, SlotMove};
@@ -81,8 +81,8 @@ impl<H: Host> Manager<'_, H> {
             } else if Some(node) != clear_owner && self.expect_count(node, slot).await? > 0 {
                 self.warn(format_args!("*** Found keys about slot {slot} in node {name}!\n"));
                 importing.push(node);
-                // redis-cli 6.2.3 reads the entry node's host from the wrong location, so it prints
-                // as empty.
+                // redis-cli 6.2.3 reads the entry node's hostname from the wrong location, so the
+                // hostname is printed as an empty string.
                 let is_misread = node == ENTRY_NODE && !self.release.has(PRINTS_REFERENCE_HOST);
                 let port = self[node].address.port;
                 importing_names.push(if is_misread { format!(":{port}") } else { name });
@@ -102,7 +102,8 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// Makes the master with the most keys the owner of a slot that has no single clear owner.
+    /// Chooses an owner for a slot whose ownership is ambiguous. The master with the most keys in
+    /// the slot becomes the owner.
     async fn choose_owner(&mut self, state: &mut OpenState) -> Result<MemberIx, Stop> {
         let slot = state.slot;
         self.info(">>> No single clear owner for the slot, selecting an owner by # of keys...\n");
@@ -123,7 +124,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(owner)
     }
 
-    /// Switches every claimant except `owner` to the importing state.
+    /// Puts the slot into the importing state on every node that claims it, except `owner`.
     async fn demote_other_owners(
         &mut self,
         state: &mut OpenState,
@@ -155,7 +156,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// Handles case 1, with one migrating and one importing node, by completing the migration.
+    /// Handles case 1 (one migrating node and one importing node) by completing the migration.
     async fn finish_move(
         &mut self,
         slot: Slot,
@@ -170,7 +171,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Handles case 2, with no migrating node, by moving all keys to the owner.
+    /// Handles case 2 (no migrating node) by moving all keys to the owner.
     async fn move_all_to_owner(&mut self, state: &OpenState, owner: MemberIx) -> Result<(), Stop> {
         let slot = state.slot;
         let address = self[owner].address.clone();
@@ -190,9 +191,9 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Handles case 3, with one migrating node and several importing nodes that hold no keys. The
-    /// slot is moved to the intended target if that node is importing it, and is closed everywhere
-    /// else.
+    /// Handles case 3 (one migrating node and several importing nodes that hold no keys). If the
+    /// migration's target is one of the importing nodes, the slot is moved to that node. The slot
+    /// is closed on all other nodes.
     async fn close_many_importing(
         &mut self,
         state: &OpenState,
@@ -229,8 +230,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Handles case 4, with one migrating node and no importing node, by closing the slot if no
-    /// keys would be lost.
+    /// Handles case 4 (one migrating node and no importing node) by closing the slot, provided that
+    /// no keys would be lost.
     async fn close_migrating(
         &mut self,
         state: &OpenState,

@@ -1,4 +1,4 @@
-//! Forced slot assignment, and repair of slots with multiple owners (cli §12.4, cli §12.5).
+//! Forcibly assigns slots, and repairs slots that have multiple owners (cli §12.4, cli §12.5).
 
 use super::move_slot::{MoveMode, SlotMove};
 use super::{Host, Manager, MemberIx, Stop};
@@ -9,8 +9,9 @@ use sim_store::slot::Slot;
 const ADDSLOTS: usize = 1;
 
 impl<H: Host> Manager<'_, H> {
-    /// Reduces a slot to a single owner. This fails if another owner holds keys: its slot is not
-    /// open, so it redirects `MIGRATE` to the new owner.
+    /// Repairs a slot that has multiple owners by keeping only one of them. This fails if one of
+    /// the other owners holds keys, because the slot is not open on that node and `MIGRATE` is
+    /// redirected to the new owner.
     pub(super) async fn fix_owners(&mut self, slot: Slot, owners: &[MemberIx]) -> Result<(), Stop> {
         self.info(format_args!(">>> Fixing multiple owners for slot {slot}...\n"));
         let owner = self.with_most_keys(owners, slot).await.unwrap_or(owners[0]);
@@ -32,7 +33,7 @@ impl<H: Host> Manager<'_, H> {
         outcome
     }
 
-    /// Returns the first master with the most keys in a slot.
+    /// Returns the master with the most keys in a slot. Ties go to the first master in the list.
     pub(super) async fn with_most_keys(
         &mut self,
         nodes: &[MemberIx],

@@ -1,8 +1,9 @@
 //! The iteration order of redis-cli's hash tables.
 //!
-//! redis-cli lists open slots, covers slots and finds offending replicas in the iteration order of
-//! a `dict`, which rehashes incrementally. It uses SipHash-1-2 with an all-zero key, so the order
-//! depends only on the sequence of operations (Appendix B of the reference).
+//! redis-cli iterates over a `dict` when it lists open slots, assigns uncovered slots and looks for
+//! badly placed replicas. A `dict` rehashes incrementally. The hash function is SipHash-1-2 with an
+//! all-zero key, so the iteration order depends only on the sequence of operations (Appendix B of
+//! the reference).
 
 use std::collections::BTreeMap;
 
@@ -30,7 +31,7 @@ pub(super) struct HashOrder {
     rehashing: Option<(ChainTable, usize)>,
 }
 
-/// A chained hash table with the newest key first in each bucket.
+/// A hash table with separate chaining. New keys are inserted at the front of their bucket.
 #[derive(Debug, Default)]
 struct ChainTable {
     heads: Vec<u32>,

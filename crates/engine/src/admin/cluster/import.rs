@@ -1,8 +1,8 @@
 //! The `import` subcommand, which migrates keys from a standalone server into the cluster (cli
 //! §15).
 //!
-//! Two bugs in 6.2.3 are reproduced: `--cluster-replace` on its own sends `COPY`, and combining it
-//! with `--cluster-copy` corrupts the heap, so the process aborts on exit.
+//! This reproduces two bugs in 6.2.3. Passing only `--cluster-replace` sends `COPY`. Passing it
+//! together with `--cluster-copy` corrupts the heap, so the process aborts on exit.
 
 use super::load::text_of;
 use super::preflight::info_field;
@@ -132,8 +132,7 @@ impl<H: Host> Manager<'_, H> {
         self.masters().into_iter().find(|&node| self[node].slots.contains(slot))
     }
 
-    /// Sends a command to the source server, and prints the error and fails if it gets an error
-    /// reply.
+    /// Sends a command to the source server. If the reply is an error, prints the error and fails.
     async fn send_to_source(
         &mut self,
         source: &ImportServer,

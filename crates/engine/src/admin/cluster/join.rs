@@ -1,4 +1,4 @@
-//! Waiting for new nodes to join the cluster (cli §5.6 step 7). The wait has no timeout.
+//! Waits for new nodes to join the cluster (cli §5.6 step 7). There is no timeout.
 
 use super::hash_order::HashOrdered;
 use super::load::text_of;
@@ -9,11 +9,12 @@ use crate::admin::numbers::atoi;
 use sim_store::resp::args;
 use sim_store::time::Span;
 
-/// The line printed before the wait. The first line printed after the wait starts with `>>>`.
+/// The line that is printed when redis-cli starts waiting. The next line that starts with `>>>`
+/// marks the end of the wait.
 pub(in crate::admin) const JOINING: &str = "Waiting for the cluster to join\n";
 
-/// The delay before the first poll. redis-cli waits so that nodes which have not started to join
-/// yet are not mistaken for being in agreement.
+/// The delay before the first poll. Without it, nodes that have not started to join yet would
+/// appear to agree on the configuration.
 pub(super) const JOIN_DELAY: Span = Span::secs(1);
 
 const POLL_INTERVAL: Span = Span::secs(1);

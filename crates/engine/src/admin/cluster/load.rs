@@ -57,7 +57,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Parses the entry node's listing and returns its peers, which redis-cli calls friends.
+    /// Parses the entry node's `CLUSTER NODES` output and returns its peers, which redis-cli calls
+    /// "friends".
     fn read_entry_listing(&mut self, text: &str) -> Result<Vec<ClusterMember>, Stop> {
         let mut friends = Vec::new();
         for line in nodes_lines(text) {
@@ -83,7 +84,8 @@ impl<H: Host> Manager<'_, H> {
         self[node].apply_identity(line);
     }
 
-    /// Loads a peer's own view of itself. Unusable peers are dropped from the list (cli §3.3).
+    /// Connects to a peer and loads the state that it reports for itself. Unusable peers are
+    /// dropped from the list (cli §3.3).
     async fn load_friend(&mut self, friend: ClusterMember) {
         let node = MemberIx(self.nodes.len());
         self.nodes.push(friend);
@@ -117,7 +119,8 @@ impl<H: Host> Manager<'_, H> {
         if flags.noaddr || flags.disconnected || flags.fail { Err(Stop::Failed) } else { Ok(()) }
     }
 
-    /// Updates a node from the `myself` line of its listing. The other lines are ignored.
+    /// Updates a node from the `myself` line of its `CLUSTER NODES` output. The other lines are
+    /// ignored.
     pub(super) fn read_own_line(&mut self, node: MemberIx, text: &str) {
         if let Some(line) = nodes_lines(text).find(NodesLine::is_myself) {
             self.apply_own_line(node, &line);

@@ -1,4 +1,4 @@
-//! Levelled output, coloured when the terminal supports it (cli §2.8).
+//! Prints messages at different log levels, in colour if the terminal supports it (cli §2.8).
 
 use std::fmt;
 

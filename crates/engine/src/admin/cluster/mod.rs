@@ -144,7 +144,7 @@ impl<H> Manager<'_, H> {
         (0..self.nodes.len()).map(MemberIx)
     }
 
-    /// Returns the nodes that lack the replica flag, in list order.
+    /// Returns the nodes that are not flagged as replicas, in list order.
     fn masters(&self) -> Vec<MemberIx> {
         self.all().filter(|&ix| !self[ix].flags.slave).collect()
     }
@@ -161,8 +161,8 @@ impl<H> Manager<'_, H> {
         self.all().find(|&ix| self[ix].name.as_str().starts_with(&start))
     }
 
-    /// Returns the first master with the fewest replicas, using the counts from load time (cli
-    /// §3.4).
+    /// Returns the master that had the fewest replicas when the cluster was loaded. Ties go to the
+    /// first master in the list (cli §3.4).
     fn master_with_least_replicas(&self) -> Option<MemberIx> {
         let absent = |ix: &MemberIx| self.keep_unreachable && self[*ix].connection.is_none();
         let masters = self.masters().into_iter().filter(|ix| !absent(ix));
@@ -178,15 +178,13 @@ impl<H: Host> Manager<'_, H> {
         self.host.call(connection, command).await.ok()
     }
 
-    /// Sends a command to a node, and prints the error and fails if it gets an error reply (cli
-    /// §3.7).
+    /// Sends a command to a node. If the reply is an error, prints the error and fails (cli §3.7).
     async fn send_checked(&mut self, node: MemberIx, command: Args) -> Result<Reply, Stop> {
         let reply = self.send(node, command).await;
         self.check_reply(node, reply)
     }
 
-    /// Converts a missing reply or an error reply into a failure, printing the error reply (cli
-    /// §3.7).
+    /// Fails if the reply is missing or is an error. An error reply is also printed (cli §3.7).
     fn check_reply(&mut self, node: MemberIx, reply: Option<Reply>) -> Result<Reply, Stop> {
         match reply {
             None => Err(Stop::Failed),

@@ -1,6 +1,8 @@
-//! redis-cli's record of a node, and its `CLUSTER NODES` parser (cli §3.2, cli §3.3).
+//! The information that redis-cli keeps about each node, and the `CLUSTER NODES` parser (cli §3.2,
+//! cli §3.3).
 //!
-//! A node's slots and open slots are taken from that node's own listing, not from its peers.
+//! A node's slots, including its open slots, are read from its own `CLUSTER NODES` output rather
+//! than from the output of its peers.
 
 use std::fmt;
 
@@ -66,10 +68,11 @@ pub(super) struct ClusterMember {
     pub(super) migrating: Vec<OpenSlotEntry>,
     pub(super) importing: Vec<OpenSlotEntry>,
     pub(super) replica_count: u32,
-    /// Whether `create` has planned configuration that has not been sent to the node yet.
+    /// Whether the configuration that `create` planned for this node still has to be sent to it.
     pub(super) dirty: bool,
     pub(super) weight: f32,
-    /// The number of slots above the node's target, or a negative number if it has too few.
+    /// The number of slots that the node has in excess of its target. This is negative if the node
+    /// has too few slots.
     pub(super) balance: i32,
 }
 
@@ -97,8 +100,8 @@ impl ClusterMember {
         self.config_epoch = strtol(line.config_epoch).0 as u64;
     }
 
-    /// Updates the node's slots from another node's listing, which has no information on open
-    /// slots.
+    /// Updates the node's slots from another node's `CLUSTER NODES` output, which does not include
+    /// this node's open slots.
     pub(super) fn apply_peer_view(&mut self, line: &NodesLine<'_>) {
         self.apply_slots(line);
         self.migrating.clear();

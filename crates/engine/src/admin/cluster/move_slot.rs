@@ -1,4 +1,4 @@
-//! Migration of a single slot and its keys, shared by `reshard`, `rebalance` and `fix` (cli §8).
+//! Migrates a single slot and its keys. This is used by `reshard`, `rebalance` and `fix` (cli §8).
 
 use super::load::text_of;
 use super::{Host, Manager, MemberIx, Stop, ToolRelease};
@@ -21,10 +21,10 @@ pub(super) struct SlotMove {
 /// The subcommand that is moving a slot, which determines the output and the error handling.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MoveMode {
-    /// Prints a dot per key. Errors from opening the slot are suppressed, and other errors are
-    /// printed (cli §8.4).
+    /// Prints a dot per key. Errors that occur while opening the slot are suppressed, but all other
+    /// errors are printed (cli §8.4).
     Reshard,
-    /// Prints nothing except errors from opening the slot (cli §8.4).
+    /// Only prints errors that occur while opening the slot (cli §8.4).
     Rebalance,
     /// Prints a dot per key and handles errors like `Rebalance`.
     Fix,
@@ -48,7 +48,7 @@ impl MoveMode {
     }
 }
 
-/// Errors that are ignored when the source is sent `SETSLOT NODE`.
+/// The error replies to ignore when sending `SETSLOT NODE` to the source node.
 const IGNORED_SOURCE_ERRORS: [&str; 4] = [
     "ERR Please use SETSLOT only with masters.",
     "ERR Please use SETSLOT only with primaries.",
@@ -84,7 +84,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Updates the local slot sets after a move. As in redis-cli, some callers skip this.
+    /// Updates redis-cli's own record of slot ownership after a move. Some callers skip this
+    /// update, as they do in the real redis-cli.
     pub(super) fn note_moved(&mut self, step: SlotMove) {
         self[step.source].slots.remove(step.slot);
         self[step.target].slots.insert(step.slot);
@@ -129,7 +130,7 @@ impl<H: Host> Manager<'_, H> {
         self.send(node, args(["CLUSTER", "SETSLOT", &slot.to_string(), state, &name])).await
     }
 
-    /// Sends `CLUSTER SETSLOT`, and prints the error and fails if it is rejected.
+    /// Sends `CLUSTER SETSLOT`. If the node rejects the command, prints the error and fails.
     pub(super) async fn expect_set_slot(
         &mut self,
         node: MemberIx,
@@ -312,8 +313,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(keys.iter().zip(pairs).filter(|(_, pair)| differ(*pair)).map(|(key, _)| key).collect())
     }
 
-    /// Returns true if `node` maps the slot to one of the loaded nodes. An error reply is printed
-    /// and counts as true.
+    /// Returns true if, according to `node`, the slot is owned by one of the loaded nodes. If the
+    /// node replies with an error, prints the error and returns true.
     pub(super) async fn is_served(&mut self, node: MemberIx, slot: Slot) -> bool {
         match self.send(node, args(["CLUSTER", "SLOTS"])).await {
             Some(Reply::Error(error)) => {

@@ -1,4 +1,4 @@
-//! Selection of the slots that `reshard` and `rebalance` move (cli §9.2).
+//! Selects the slots to move in `reshard` and `rebalance` (cli §9.2).
 
 use super::{Manager, MemberIx};
 use crate::admin::numbers::to_int;
@@ -12,9 +12,9 @@ pub(super) struct PlannedMove {
 }
 
 impl<H> Manager<'_, H> {
-    /// Selects `count` slots from the sources in proportion to their sizes. The largest source
-    /// rounds up and the others round down, so the plan may have fewer than `count` slots but never
-    /// more.
+    /// Selects `count` slots from the sources, in proportion to the number of slots that each
+    /// source owns. The share of the largest source is rounded up and the other shares are rounded
+    /// down. The plan may therefore contain fewer than `count` slots, but never more.
     pub(super) fn plan(&self, sources: &[MemberIx], count: i32) -> Vec<PlannedMove> {
         let mut sorted = sources.to_vec();
         sorted.sort_by_key(|&source| std::cmp::Reverse(self[source].slot_count));

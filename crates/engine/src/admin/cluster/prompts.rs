@@ -17,8 +17,8 @@ impl<H: Host> Manager<'_, H> {
 
     /// Prompts for a line of text with a single read of up to `limit` bytes.
     ///
-    /// The last byte is always dropped. If it is not a newline, the rest of the line is discarded
-    /// along with any other buffered input.
+    /// The last byte read is always dropped. If that byte is not a newline, the rest of the line is
+    /// discarded along with any other buffered input.
     pub(super) async fn prompt(&mut self, question: &str, limit: usize) -> Result<String, Stop> {
         self.print(question);
         let mut answer = self.host.read(limit, Echo::Plain).await;

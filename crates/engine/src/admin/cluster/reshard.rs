@@ -110,7 +110,7 @@ impl<H: Host> Manager<'_, H> {
         self.master_named(&name)
     }
 
-    /// Looks up a master by ID. An unknown ID fails the command instead of prompting again.
+    /// Looks up a master by ID. If the ID is unknown, the command fails instead of prompting again.
     fn master_named(&mut self, name: &str) -> Result<MemberIx, Stop> {
         match self.by_name(name) {
             Some(node) if !self[node].flags.slave => Ok(node),

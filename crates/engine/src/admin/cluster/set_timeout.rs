@@ -46,8 +46,8 @@ impl<H: Host> Manager<'_, H> {
         self.try_command(node, args(["CONFIG", "REWRITE"])).await
     }
 
-    /// Sends a command and returns its error reply, if any. A lost connection yields an empty
-    /// error.
+    /// Sends a command and returns its error reply, if any. If the connection is lost, the error
+    /// message is empty.
     async fn try_command(&mut self, node: MemberIx, command: Args) -> Result<(), String> {
         match self.send(node, command).await {
             Some(Reply::Error(text)) => Err(text),

@@ -1,5 +1,6 @@
-//! Execution of a reshard plan in valkey-cli 9.1, which works one source at a time and prints a `#`
-//! per slot. With `--cluster-use-atomic-slot-migration`, each source's slots move atomically.
+//! Executes a reshard plan the way valkey-cli 9.1 does. It processes one source at a time and
+//! prints a `#` per slot. With `--cluster-use-atomic-slot-migration`, each source's slots are moved
+//! atomically.
 
 use super::load::text_of;
 use super::move_slot::{MoveMode, SlotMove};

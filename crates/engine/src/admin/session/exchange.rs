@@ -64,8 +64,9 @@ impl<H: Host> Session<'_, H> {
         }
     }
 
-    /// Opens a connection, returning the address and OS error message on failure. Unix sockets are
-    /// not simulated, so `-s` always fails, except that it is ignored after a redirection.
+    /// Opens a connection. On failure, returns the address and the OS error message. Unix sockets
+    /// are not simulated, so connecting with `-s` always fails. The `-s` option is ignored after a
+    /// redirection.
     async fn open(&mut self) -> Result<Connection, String> {
         if let Some(path) = &self.options.socket
             && !(self.options.follow_redirections && self.redirected)
@@ -76,8 +77,8 @@ impl<H: Host> Session<'_, H> {
         self.host.connect(&address).await.map_err(|error| format!("{address}: {error}"))
     }
 
-    /// Sends `AUTH`, `SELECT` and `HELLO` as needed. A failed `AUTH` only prints a warning, while a
-    /// failed `SELECT` silently fails the connection.
+    /// Sends `AUTH`, `SELECT` and `HELLO` as needed. If `AUTH` fails, only a warning is printed. If
+    /// `SELECT` fails, the connection attempt fails silently.
     async fn init_connection(&mut self, connection: Connection) -> Result<bool, Lost> {
         if let Some(command) = self.options.credentials.auth_command()
             && let Reply::Error(_) = self.host.call(connection, command).await?
@@ -114,7 +115,7 @@ impl<H: Host> Session<'_, H> {
     async fn send(&mut self, words: &[Vec<u8>], repeat: i64) -> Result<SendResult, Stop> {
         let name = lowercase(words, 0);
         if matches!(name.as_str(), "help" | "?") {
-            // The command table is not modelled, so every topic is unknown and prints an empty
+            // The command table is not modelled, so asking for help on any topic prints an empty
             // line.
             self.print(if words.len() == 1 { HELP } else { "\r\n" });
             return Ok(SendResult::Done);

@@ -1,9 +1,9 @@
 //! The plain client, which runs a single command, a REPL or commands from a pipe (cli §18).
 //!
-//! With `-c`, the client follows `MOVED` and stays connected to the new node. `ASK` is only
-//! followed from 7.0, because 6.2.3 compares the whole reply with "ASK" and so prints it as an
-//! ordinary error (cli §18.3). A lost connection is detected at the next command, which is silently
-//! retried once on a new connection (cli §18.5).
+//! With `-c`, the client follows `MOVED` redirections and stays connected to the new node. `ASK`
+//! redirections are only followed since 7.0. Version 6.2.3 compares the whole reply with "ASK", so
+//! it prints the redirection as an ordinary error (cli §18.3). A lost connection is detected when
+//! the next command is sent. That command is silently retried once on a new connection (cli §18.5).
 
 mod exchange;
 
@@ -17,7 +17,8 @@ use crate::admin::{Shell, Stop};
 use crate::codec::split_args;
 use sim_store::resp::{Args, args};
 
-/// The latency at which the REPL starts printing a command's elapsed time (cli §18.4).
+/// The REPL prints the elapsed time of any command that takes at least this many milliseconds (cli
+/// §18.4).
 const SLOW_MS: i64 = 500;
 
 const HELP: &str = "redis-cli 6.2.3\n\
@@ -56,7 +57,8 @@ struct Session<'a, H> {
     release: ToolRelease,
     connection: Option<Connection>,
     database: i32,
-    /// Inside `MULTI`, the database that was selected when the transaction began.
+    /// The database that was selected when the current `MULTI` transaction began, or `None` outside
+    /// a transaction.
     transaction: Option<i32>,
     /// Whether commands come from stdin. If so, redirections are printed and lost connections are
     /// reopened.
@@ -70,7 +72,8 @@ struct Session<'a, H> {
     last_reply_was_error: bool,
 }
 
-/// When to open a connection. Failures are only reported for forced attempts.
+/// Controls when a new connection is opened. A failure to connect is only reported in `Forced`
+/// mode.
 #[derive(Clone, Copy, PartialEq)]
 enum ConnectMode {
     /// Connect only if there is no connection.

@@ -61,8 +61,8 @@ impl Keepalive {
         self.lost
     }
 
-    /// Records the result of a probe or retransmission. `awaits_reply` selects the error that a
-    /// timeout reports.
+    /// Records the result of a probe or retransmission. `awaits_reply` determines which error is
+    /// reported if the connection times out.
     pub(super) fn probed(&mut self, now: Time, probe: Probe, awaits_reply: bool) {
         let timed_out =
             if awaits_reply { ConnectionLoss::NoReply } else { ConnectionLoss::TimedOut };

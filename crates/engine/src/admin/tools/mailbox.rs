@@ -1,8 +1,8 @@
 //! The mailbox between a tool's future and the code that drives it.
 //!
-//! A tool never accesses the world directly. It posts a request and suspends; the driver executes
-//! the request, posts the response and resumes it. This lets many tools run concurrently and lets
-//! any of them be killed between two requests.
+//! A tool never accesses the world directly. It posts a request and suspends. The driver then
+//! executes the request, posts the response and resumes the tool. This allows many tools to run
+//! concurrently, and any of them can be killed between two requests.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -83,7 +83,7 @@ impl ToolMailbox {
         (self.now, self.wall, self.answer) = (now, wall, answer);
     }
 
-    /// Takes the connections that the tool has closed and its pending request.
+    /// Takes the tool's pending request and the list of connections that the tool has closed.
     pub(super) fn collect(&mut self) -> (Vec<Connection>, Option<Request>) {
         (std::mem::take(&mut self.closed), self.request.take())
     }

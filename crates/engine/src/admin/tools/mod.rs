@@ -1,8 +1,9 @@
 //! Concurrent `redis-cli` processes running against a simulated cluster.
 //!
-//! Only a tool's requests and sleeps take virtual time. Like other clients, tools run outside the
-//! simulated machines. A [`Stage`](crate::stage::Stage) advances them together with the world and
-//! delivers their connection events.
+//! Each process is called a tool. A tool only consumes virtual time while it sleeps or waits for a
+//! request to complete. Like other clients, tools run outside the simulated machines. A
+//! [`Stage`](crate::stage::Stage) advances them together with the world and delivers their
+//! connection events.
 
 mod directories;
 mod keepalive;
@@ -39,9 +40,10 @@ pub struct Invocation {
     pub shell: Shell,
     /// The lines that are already available on stdin at startup.
     pub typed: Vec<String>,
-    /// Kills the process with SIGKILL right after it sends this many commands. The server still
-    /// receives the last command, and then sees all of the process's connections close. Connects
-    /// and sleeps are not counted, matching wire captures.
+    /// If set, the process is killed with SIGKILL right after it has sent this many commands. The
+    /// server still receives the last command, and then sees all of the process's connections
+    /// close. Connection attempts and sleeps are not counted, so the count matches a packet
+    /// capture.
     pub dies_after: Option<NonZeroU32>,
 }
 
@@ -71,9 +73,9 @@ pub enum Status {
     Asks { question: String },
     /// The process exited.
     Ended(ExitCode),
-    /// The process was interrupted, or killed on reaching its request limit.
+    /// The process was interrupted, or was killed because it reached its request limit.
     Interrupted,
-    /// The process reached behaviour that is not simulated.
+    /// The process needs a feature that is not simulated.
     Stuck(CliRunError),
 }
 
@@ -100,7 +102,8 @@ pub enum BlockedOn {
 #[derive(Debug)]
 pub struct Tools {
     seed: Seed,
-    /// The release to use for new tools, or `None` to match the server.
+    /// The redis-cli release to use for new processes, or `None` to use the same release as the
+    /// server.
     release: Option<Release>,
     started: usize,
     tools: BTreeMap<ToolNo, Tool>,
@@ -115,7 +118,8 @@ impl Tools {
         Tools { seed, release: None, started: 0, tools: BTreeMap::new(), running: Vec::new() }
     }
 
-    /// Sets the release for new tools. By default, a tool matches the first server it connects to.
+    /// Sets the redis-cli release for new processes. By default, a process has the same release as
+    /// the first server it connects to.
     pub fn install(&mut self, release: Release) {
         self.release = Some(release);
     }
@@ -154,7 +158,8 @@ impl Tools {
         no
     }
 
-    /// Kills a tool if it is still running and discards its output. Its number becomes invalid.
+    /// Kills a tool if it is still running and discards its output. The `ToolNo` must not be used
+    /// afterwards.
     pub fn forget<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo) {
         self.interrupt(world, tool);
         self.tools.remove(&tool);
@@ -218,7 +223,7 @@ impl Tools {
         !self.running.is_empty()
     }
 
-    /// Returns true if every running tool is waiting for a cluster to join.
+    /// Returns true if every running redis-cli process is waiting for nodes to join a cluster.
     #[must_use]
     pub(crate) fn all_waiting_for_join(&self) -> bool {
         self.running.iter().all(|&tool| self.blocked_on(tool) == Some(BlockedOn::Join))

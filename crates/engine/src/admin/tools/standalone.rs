@@ -1,4 +1,4 @@
-//! Running tools without a [`Stage`](crate::stage::Stage).
+//! Runs tools without a [`Stage`](crate::stage::Stage).
 //!
 //! This is needed for worlds that run a program other than Redis, and for callers that predate
 //! `Stage`.
@@ -38,7 +38,8 @@ impl Tools {
         Ok(())
     }
 
-    /// Runs until a tool terminates or waits for input, or until `limit`, and returns its status.
+    /// Runs the simulation until the tool terminates, the tool waits for input or the clock reaches
+    /// `limit`. Returns the tool's status.
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.

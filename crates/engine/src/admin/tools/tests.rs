@@ -10,8 +10,8 @@ use sim_store::keys::keyspace::Keyspace;
 use sim_store::resp::Reply;
 use sim_store::time::Span;
 
-/// A server that echoes each command. `moved …` returns a redirection, `hang-up` closes the
-/// connection and `silence` gets no reply.
+/// A server that echoes each command, with three exceptions: `moved …` returns a redirection,
+/// `hang-up` closes the connection and `silence` gets no reply.
 struct EchoServer;
 
 impl Program for EchoServer {
@@ -163,7 +163,7 @@ fn last_request_of_killed_tool_reaches_server() {
     assert_eq!(harness.tools.requests(tool), 3);
     let last = harness.tools.last_sent(tool).unwrap().to_string();
     assert_eq!(last, "127.0.0.1:7000 <- hello");
-    // The tool is killed as it sends, so the last request is still in flight.
+    // The tool is killed right after sending its last request, so that request is still in flight.
     assert_eq!(harness.world.stats().commands, 2);
     harness.world.run_until(harness.world.now() + Span::secs(1)).unwrap();
     assert_eq!(harness.world.stats().commands, 3);
@@ -251,8 +251,8 @@ fn usage_errors_go_to_stderr_and_check_results_to_stdout_2_7() {
     }
 }
 
-/// Powers off the server under a running tool, and returns the time at which the tool stops and its
-/// output.
+/// Powers off the server while a tool is running. Returns the time at which the tool stops, along
+/// with the tool's output.
 fn after_a_power_failure(words: &str, typed: &[&str], back_after: Option<Span>) -> (Time, String) {
     let mut harness = ToolHarness::new();
     let tool = harness.start(words, typed, None);

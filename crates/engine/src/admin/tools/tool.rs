@@ -1,5 +1,5 @@
-//! The driver for one `redis-cli` process, which executes its requests and resumes it with the
-//! results.
+//! The driver for one `redis-cli` process. The driver executes the process's requests and resumes
+//! the process with the results.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
@@ -24,7 +24,8 @@ use sim_store::rng::Seed;
 use sim_store::rules::version::Release;
 use sim_store::time::{EventId, Span, Time};
 
-/// The connect timeout, which is the sum of seven SYN timeouts that double from one second.
+/// The connection timeout. It is the sum of seven SYN timeouts, which start at one second and
+/// double each time.
 const CONNECT_TIMEOUT: Span = Span::secs(127);
 
 const NEVER: Time = Time(u64::MAX);
@@ -64,10 +65,10 @@ struct OpenConnection {
 enum Suspension {
     /// The tool is not suspended, because it is running or has not started.
     Nothing,
-    /// A connect that started at the given time.
+    /// Waiting for a connection attempt that started at the given time.
     Connect(ClientNo, Address, Time),
     Reply(Connection, ClientNo),
-    /// A reply on a connection that the kernel has dropped.
+    /// Waiting for a reply on a connection that the kernel has dropped.
     LostReply,
     Sleep(Time),
     Input(usize, Echo),
@@ -275,8 +276,8 @@ impl Tool {
         })
     }
 
-    /// Runs the process until its next request and starts that request. Returns the response if it
-    /// is available immediately.
+    /// Runs the process until it makes its next request, and starts executing the request. Returns
+    /// the response if it is available immediately.
     fn resume<P: Program>(
         &mut self,
         world: &mut World<P>,

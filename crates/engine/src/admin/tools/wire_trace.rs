@@ -1,4 +1,4 @@
-//! Formatting of requests in the style of wire captures, such as `127.0.0.1:7000 <- CLUSTER NODES`.
+//! Formats requests like a packet capture, for example `127.0.0.1:7000 <- CLUSTER NODES`.
 
 use std::fmt;
 
@@ -11,7 +11,8 @@ pub struct SentRequest {
     pub command: Args,
 }
 
-/// A command is truncated if it exceeds both this many arguments and `CHARS_MAX` characters.
+/// A command is truncated if it has more than this many arguments and is also longer than
+/// `CHARS_MAX` characters.
 const WORDS_MAX: usize = 16;
 const CHARS_MAX: usize = 110;
 

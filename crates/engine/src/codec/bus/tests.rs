@@ -175,7 +175,7 @@ fn extensions_round_trip() {
     assert!(supports_extensions(&plain));
     let bytes = encode_extended(&packet, &ids);
     assert_eq!(&bytes[2_214..2_216], &3_u16.to_be_bytes());
-    // The header, a nine-byte host name and its NUL are padded to 24 bytes.
+    // The extension header, a nine-byte host name and the NUL terminator are padded to 24 bytes.
     assert_eq!(&bytes[2_256..2_264], &[0, 0, 0, 24, 0, 0, 0, 0]);
     let back = decode(&bytes, &mut ids).unwrap();
     assert_eq!(format!("{back:?}"), format!("{packet:?}"));

@@ -1,5 +1,5 @@
-//! The failure handling of redis-rb-cluster, which pings nodes in random order without delay and
-//! sends the command to the first one that replies.
+//! Imitates the failure handling of redis-rb-cluster. That client pings the nodes in random order,
+//! with no delay between attempts, and sends the command to the first node that replies.
 
 use std::sync::Arc;
 
@@ -36,7 +36,8 @@ impl VirtualClient {
         net.send(connection.client, Arc::clone(&shared.commands.ping));
     }
 
-    /// Returns the endpoint being probed for a command, unless `number` refers to an earlier probe.
+    /// Returns the endpoint that is being probed for a command, or `None` if `number` belongs to an
+    /// earlier probe.
     fn probed_endpoint(&self, position: usize, number: u64) -> Option<EndpointNo> {
         match self.commands[position]?.stage {
             CommandStage::Probing { number: sent, to, .. } if sent == number => Some(to),

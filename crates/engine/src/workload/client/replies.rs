@@ -15,8 +15,8 @@ use sim_store::resp::Reply;
 use sim_store::slot::Slot;
 use sim_store::time::Time;
 
-/// Converts a reply to a key value. Negative values, which another client must have caused, become
-/// 0.
+/// Converts an integer reply to a key's value. Negative values can only be caused by another
+/// client, and are clamped to 0.
 fn clamp_value(value: i64) -> u32 {
     u32::try_from(value.max(0)).unwrap_or(u32::MAX)
 }
@@ -73,8 +73,8 @@ impl VirtualClient {
         }
     }
 
-    /// Returns the command at a pipeline position and its destination, unless it has been resent
-    /// since `number`.
+    /// Returns the command at a pipeline position, along with its destination. Returns `None` if
+    /// the command has been resent and `number` is therefore stale.
     pub(super) fn current(
         &mut self,
         position: usize,

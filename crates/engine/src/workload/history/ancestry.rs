@@ -4,8 +4,8 @@ use crate::workload::history::key_history::KeyHistory;
 use crate::workload::history::lineage::{DatasetLineages, LineageNo};
 use sim_store::time::Time;
 
-/// A point at which a dataset or a single key diverged. Writes with values above `inherited` did
-/// not survive it.
+/// A point at which a dataset or a single key diverged. Writes with values above `inherited` were
+/// not carried over.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BranchPoint {
     inherited: u32,
@@ -18,8 +18,8 @@ pub(super) struct BranchPoint {
 pub(super) struct KeyAncestry {
     points: Vec<BranchPoint>,
     lineages: Vec<(LineageNo, usize)>,
-    /// For each branch of the key, the number of later branch points and the highest value that
-    /// survived them.
+    /// For each branch of the key, the number of branch points that came after it, and the highest
+    /// value that was carried over through all of those points.
     branches: Vec<Option<(usize, u32)>>,
 }
 
@@ -38,7 +38,7 @@ impl KeyAncestry {
         self.branches.resize(key_history.branches.len(), None);
         let (mut lineage, mut limit) = (from, u32::MAX);
         let mut branch = key_history.branch_in(lineage, key_history.branches.len());
-        // A branch always descends from one with a lower index.
+        // A branch's parent always has a lower index than the branch itself.
         let mut among = key_history.branches.len();
         loop {
             self.lineages.push((lineage, self.points.len()));
@@ -83,8 +83,8 @@ impl KeyAncestry {
         self.branches[branch].is_some()
     }
 
-    /// Returns the branch points in time order, starting with the first one that a write did not
-    /// survive.
+    /// Returns the branch points in chronological order, starting with the point at which the given
+    /// write was lost.
     pub(super) fn points_from(
         &self,
         branch: usize,

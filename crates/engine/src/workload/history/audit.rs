@@ -1,7 +1,7 @@
 //! The audit, which classifies every acknowledged write as kept, lost or unknown.
 //!
 //! The result is never cached, because a lost write can reappear when a node restarts from a disk
-//! that has it.
+//! that still contains the write.
 
 use std::collections::BTreeMap;
 
@@ -26,9 +26,9 @@ pub(crate) struct WriteAudit {
     pub(crate) unknown: u64,
     /// The number of writes that are present but were never acknowledged.
     pub(crate) applied: u64,
-    /// Every failover, plus any other event that lost acknowledged writes.
+    /// All failovers, plus any other events that caused acknowledged writes to be lost.
     pub(crate) events: Vec<Event>,
-    /// The lost writes, grouped by event and newest first within each key.
+    /// The lost writes, grouped by event. The writes to each key are ordered from newest to oldest.
     pub(crate) losses: Vec<Loss>,
 }
 
@@ -39,7 +39,7 @@ enum Blame {
     Incident(usize),
     /// A stale master, the node that replaced it, and that node's config epoch.
     Merge(NodeNo, NodeNo, u64),
-    /// An unknown cause, with the node that should have had the write.
+    /// The cause is unknown. The field is the node that should have had the write.
     Unseen(NodeNo),
 }
 
@@ -53,7 +53,7 @@ struct WriteAuditor<'a> {
     result: WriteAudit,
     /// The cause of each lost write, in the same order as the losses.
     blamed: Vec<Blame>,
-    /// For each cause, the time of the earliest write it lost and the number of writes.
+    /// For each cause, the time of the earliest lost write and the number of lost writes.
     blames: BTreeMap<Blame, (Time, u64)>,
 }
 
@@ -89,8 +89,8 @@ impl<'a> WriteAuditor<'a> {
         };
         let node = holder.map(|(node, _)| node).or_else(last_holder);
         let lineage = node.and_then(|node| lineages.current(node));
-        // A migrated key may not have been written since it moved, so fall back to its last
-        // lineage.
+        // A migrated key may not have been written since it moved, so fall back to the last lineage
+        // that held the key.
         let is_home = |lineage| {
             key_history.home.is_none_or(|home| lineages[home].root == lineages[lineage].root)
         };
@@ -120,8 +120,8 @@ impl<'a> WriteAuditor<'a> {
         }
     }
 
-    /// Returns true if a node maps the slot to another shard, in which case its own data is
-    /// irrelevant to the slot's keys.
+    /// Returns true if, according to the node, the slot belongs to another shard. In that case, the
+    /// node's own data says nothing about the keys in the slot.
     fn has_migrated_away(&self, node: NodeNo, slot: Slot) -> bool {
         self.world.node(node).and_then(bus_of).is_some_and(|bus| {
             let master = bus.my_master().unwrap_or(bus.myself);
@@ -142,7 +142,8 @@ impl<'a> WriteAuditor<'a> {
         running.max_by_key(|(_, server)| key_history.count(server))
     }
 
-    /// Returns the number of writes in a range that survive, and records the rest as losses.
+    /// Returns the number of writes in a `WriteRun` that are still present, and records the other
+    /// writes as lost.
     fn audit_run(
         &mut self,
         key_history: &KeyHistory,
@@ -152,8 +153,8 @@ impl<'a> WriteAuditor<'a> {
         acknowledged: Option<(Time, NodeNo)>,
     ) -> u64 {
         let limit = self.ancestry.limit(last.branch as usize).min(count.unwrap_or(u32::MAX));
-        // A write that returned 0 ran on a key that another client had overwritten, so it never
-        // counts as kept.
+        // A write can only return 0 if another client had overwritten the key, so such a write is
+        // never counted as kept.
         let kept = if last.value == 0 { None } else { Some(limit.min(last.value)) };
         let lost = kept.map_or(0, |kept| first.max(kept.saturating_add(1)));
         let is_kept = kept.is_some_and(|kept| kept == last.value);
@@ -182,7 +183,8 @@ impl<'a> WriteAuditor<'a> {
                 key_history.branches[branch].from.as_ref().and_then(|origin| origin.incident);
             return incident.map_or(Blame::Unseen(write.by), Blame::Incident);
         }
-        // The acknowledging node may have diverged until its next full resync.
+        // The data on the node that acknowledged the write may have diverged until that node's next
+        // full resync.
         let loads = &self.history.resyncs;
         let load = loads.iter().find(|load| load.node == write.by && load.at >= write.at);
         let merged = || match load {
@@ -217,8 +219,9 @@ impl<'a> WriteAuditor<'a> {
         taken.unwrap_or_else(merged)
     }
 
-    /// Attributes a loss during slot migration, where the target failed over before replicating the
-    /// key. The source may since have switched to the target's successor.
+    /// Finds the cause of a write that was lost during slot migration, because the target failed
+    /// over before it had replicated the key. The source may now be migrating the slot to the node
+    /// that replaced the target.
     fn migrated(&self, key_history: &KeyHistory, write: &AckedWrite) -> Option<Blame> {
         let bus = self.world.node(write.by).and_then(bus_of)?;
         let target = bus.table.node(*bus.slots.migrating.get(&key_history.slot)?);
@@ -228,10 +231,11 @@ impl<'a> WriteAuditor<'a> {
         Some(Blame::Merge(load.node, load.master, load.epoch))
     }
 
-    /// Returns true if a branch point came too early to have lost a write.
+    /// Returns true if a branch point is too early to have caused the loss of a write.
     ///
-    /// An earlier branch point still counts if the acknowledging node was a stale master that had
-    /// not resynced yet, or if the reply was in flight while the node lost its data.
+    /// A branch point that precedes the write can still be the cause in two cases: the write was
+    /// acknowledged by a stale master that had not resynced yet, or the reply was in flight when
+    /// the node lost its data.
     fn predates_write(
         &self,
         key_history: &KeyHistory,
@@ -256,7 +260,7 @@ impl<'a> WriteAuditor<'a> {
             }
     }
 
-    /// Returns the cause for a write that did not survive a branch point.
+    /// Returns the cause to blame for a write that was lost at a branch point.
     fn blame_branch_point(&self, point: BranchPoint, write: &AckedWrite) -> Option<Blame> {
         let incident = point.incident?;
         Some(match self.history.incidents[incident].cause {
@@ -297,7 +301,7 @@ impl<'a> WriteAuditor<'a> {
         self.result
     }
 
-    /// Builds the event for a cause, along with the time used to order it.
+    /// Builds the `Event` for a cause, and returns it along with the timestamp to sort it by.
     fn event(&self, blame: Blame, since: Time, lost: u64) -> (Time, Event) {
         match blame {
             Blame::Incident(number) => {

@@ -1,5 +1,5 @@
-//! Property test that the audit matches the actual data after any mix of failovers, restarts and
-//! flushes.
+//! A property test that checks that the audit matches the actual data after any sequence of
+//! failovers, restarts and flushes.
 //!
 //! A counter does not show which increments survived, so each write also appends its sequence
 //! number to a list in the same transaction. The list is the ground truth.
@@ -26,7 +26,8 @@ const LIST: &str = "{b}l:0:0";
 
 #[derive(Debug, Clone, Copy)]
 enum HistoryStep {
-    /// A node, a number of writes, and how many of the final replies are ignored.
+    /// Writes to a node. The fields are the node, the number of writes, and the number of replies
+    /// to ignore at the end.
     Write(usize, u8, u8),
     Pass(u16),
     Takeover(usize, bool),
@@ -156,8 +157,8 @@ impl HistoryFixture {
     }
 
     fn act(&mut self, step: HistoryStep) {
-        // A resumed node executes its queued commands in one event, so the history cannot observe
-        // the values in between.
+        // A resumed node executes all of its queued commands in a single event, so the history
+        // cannot observe the intermediate values.
         if let HistoryStep::Takeover(node, _) | HistoryStep::Flush(node) = step
             && self.world.status(SHARD[node]) == ProcessStatus::Paused
         {
@@ -233,7 +234,8 @@ fn check(case: &HistoryFixture) -> Result<(), TestCaseError> {
         prop_assert_eq!(lost, all - kept);
         let unseen = audit.events.iter().find(|event| matches!(event.cause, Cause::Unseen(_)));
         prop_assert!(unseen.is_none(), "{:?}", audit);
-        // A merge is the only cause whose event can precede the writes that it loses.
+        // Only a `Cause::Merge` event can have an earlier timestamp than the writes that were lost
+        // because of it.
         let is_older = |loss: &Loss| {
             let event = &audit.events[loss.event];
             let is_merge = matches!(event.cause, Cause::Merge { .. });

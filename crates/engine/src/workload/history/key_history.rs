@@ -14,11 +14,13 @@ use sim_store::time::Time;
 /// compacted into ranges.
 pub(super) const RECENT_WRITES: usize = 256;
 
-/// The writes to a key within one lineage, or within part of it if the key diverged on its own.
+/// The writes to a key within one lineage. If the key diverged independently of its dataset, a
+/// lineage can contain several branches.
 #[derive(Debug)]
 pub(super) struct Branch {
     pub(super) lineage: LineageNo,
-    /// The branch that this one continues, or `None` if it follows the lineage's ancestry.
+    /// The branch that this branch forked from, or `None` if it has the same ancestry as its
+    /// lineage.
     pub(super) from: Option<Box<Origin>>,
     /// The highest value acknowledged in this branch.
     pub(super) last: u32,
@@ -48,7 +50,7 @@ pub(super) struct AckedWrite {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct WriteRun {
     pub(super) first: u32,
-    /// The last write in the range. No lineage forked between the first write and this one.
+    /// The last write in the range. No lineage forked between the first write and the last.
     pub(super) last: AckedWrite,
 }
 
@@ -61,8 +63,8 @@ pub(super) struct Element {
     pub(super) number: u64,
 }
 
-/// The cached branch of the last acknowledged write, which is reused until the node or its data
-/// changes.
+/// Caches the branch of the last acknowledged write. The cache stays valid until a different node
+/// acknowledges a write or a node's data changes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Tip {
     pub(super) by: NodeNo,
@@ -104,8 +106,8 @@ impl KeyHistory {
         }
     }
 
-    /// Records an acknowledged write. `has_no_fork_between` reports whether a lineage had no forks between two
-    /// times.
+    /// Records an acknowledged write. The `has_no_fork_between` callback returns true if a lineage
+    /// did not fork between the two given times.
     pub(super) fn record(
         &mut self,
         entry: AckedWrite,
@@ -171,8 +173,9 @@ impl KeyHistory {
         }
     }
 
-    /// Returns the length of the list on a node, up to the first element that differs from the
-    /// acknowledged one. `limit` gives the surviving length of each branch.
+    /// Returns the length of the list on a node, counting only up to the first element that differs
+    /// from what was acknowledged. `limit` returns the number of elements that survive from each
+    /// branch.
     pub(super) fn valid_prefix_len(&self, node: &Node, limit: impl Fn(usize) -> u32) -> u32 {
         let entry = node.keys.get(self.key()).map(|entry| &entry.value);
         let (Some(Value::List(list)), Some(elements)) = (entry, &self.elements) else {

@@ -1,11 +1,11 @@
 //! The ancestry of datasets.
 //!
 //! A lineage is the history of one dataset. It forks when a replica is promoted, when a process
-//! restarts from disk, and when all keys are flushed. The value of each key at a fork identifies
-//! the writes that both sides share.
+//! restarts from disk, and when all keys are flushed. The value of each key at the time of the fork
+//! determines which writes the parent and the child have in common.
 //!
-//! Lineages are matched to nodes by replication ID, which changes on promotion and which replicas
-//! adopt along with the data.
+//! A node's lineage is identified by its replication ID. The ID changes on promotion, and a replica
+//! adopts its master's ID along with the data.
 
 use std::collections::BTreeMap;
 
@@ -54,8 +54,8 @@ struct LineagePeriod {
     is_replica: bool,
 }
 
-/// The identity of a lineage: the replication ID plus a flush count, since a flush does not change
-/// the ID.
+/// Identifies a lineage by its replication ID and flush count. The flush count is needed because a
+/// flush does not change the replication ID.
 type LineageId = (ReplicationId, u32);
 
 fn lineage_id(node: &Node) -> LineageId {
@@ -67,7 +67,8 @@ fn lineage_id(node: &Node) -> LineageId {
 pub(super) struct DatasetLineages {
     all: Vec<DatasetLineage>,
     by_id: BTreeMap<LineageId, LineageNo>,
-    /// The periods of each node in time order. The last one is current, even if the node is down.
+    /// The periods of each node, in chronological order. The last period is the current one, even
+    /// if the node is down.
     periods: Vec<Vec<LineagePeriod>>,
 }
 
@@ -95,7 +96,8 @@ impl DatasetLineages {
     }
 
     /// Returns the lineages in which a node could have executed a command sent at `sent`, newest
-    /// first. The flag is true for the lineage that was current at the time of sending.
+    /// first. Each lineage is paired with a flag that is true if it was the node's lineage when the
+    /// command was sent.
     pub(super) fn candidates(
         &self,
         node: NodeNo,

@@ -1,4 +1,4 @@
-//! Slot ownership as determined from the state of all nodes.
+//! Determines slot ownership from the state of all nodes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -20,8 +20,8 @@ pub(super) fn own_slots(bus: &Bus) -> SlotSet {
     slots
 }
 
-/// Returns the slots claimed by masters with a higher config epoch than this node. Those claims win
-/// (§5.8.3).
+/// Returns the slots claimed by masters that have a higher config epoch than this node. Their
+/// claims take precedence over this node's claims (§5.8.3).
 pub(super) fn claimed_by_newer_masters(world: &World, bus: &Bus) -> SlotSet {
     let own = bus.table.peer(bus.myself).config_epoch.0;
     let mut slots = SlotSet::default();

@@ -1,4 +1,5 @@
-//! Tests for each cause of write loss, using manually issued writes.
+//! Tests for each cause of write loss. The tests issue writes directly instead of running a
+//! workload.
 
 use super::key_history::RECENT_WRITES;
 use super::*;
@@ -234,7 +235,7 @@ fn failover_loses_unreplicated_writes() {
     assert_eq!((fixture.history.failovers, fixture.audit().events.len()), (1, 1));
     assert_eq!(fixture.audit().events[0].lost, 3);
     assert_eq!(fixture.counts(), (2, 0, 0));
-    // The next write reuses a lost value but is counted as a new write.
+    // The next write returns the same value as a lost write, but is counted as a new write.
     fixture.write(REPLICA, A, 1);
     assert_eq!((fixture.counts(), fixture.history.value(A)), ((3, 0, 0), 3));
 }

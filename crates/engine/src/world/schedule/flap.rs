@@ -5,8 +5,8 @@ use crate::world::Fault;
 use crate::world::schedule::{NetworkBaseline, Schedule, ZeroIntervalError};
 use sim_store::time::{Span, Time};
 
-/// Alternately partitions and heals the groups at intervals of `every`. The network is healed when
-/// `lasts` has elapsed.
+/// Alternately partitions the groups and heals the partition, at intervals of `every`. The
+/// partition is healed for the last time once `lasts` has elapsed.
 ///
 /// # Errors
 /// Returns an error if `every` is zero.

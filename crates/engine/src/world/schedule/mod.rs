@@ -1,9 +1,9 @@
 //! Fault schedules, which are generated before a run and executed by a
 //! [`Stage`](crate::stage::Stage).
 //!
-//! [`flap()`], [`swizzle()`] and [`RandomPartitions`] generate recurring partitions. They leave
-//! existing cuts alone and only restore the paths that they cut. [`FaultPattern`] yields the faults of a
-//! pattern lazily.
+//! [`flap()`], [`swizzle()`] and [`RandomPartitions`] generate recurring partitions. They only
+//! restore paths that they cut themselves, so existing cuts are not affected. [`FaultPattern`]
+//! yields the faults of a pattern lazily.
 
 mod flap;
 mod pattern;

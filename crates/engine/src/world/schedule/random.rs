@@ -1,8 +1,9 @@
 //! Random overlapping partitions.
 //!
-//! Each node has its own random stream. At random intervals it picks a group of nodes, which then
-//! block every node outside the group. Each block has its own duration, so a partition starts all
-//! at once and heals gradually. A pair of nodes is disconnected while either one blocks the other.
+//! Each node has its own random stream. At random intervals, a node picks a group of nodes, and
+//! each member of the group then blocks every node outside the group. Each block has its own
+//! duration, so a partition starts all at once and heals gradually. Two nodes are disconnected as
+//! long as either one blocks the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use sim_store::time::{Span, Time};
 pub struct RandomPartitions {
     /// The mean interval between partitions across the whole cluster.
     pub every: Span,
-    /// The minimum and maximum duration of a block.
+    /// The minimum and maximum time for which one node blocks another.
     pub lasts: (Span, Span),
     /// The time at which the pattern ends and all of its cuts are restored.
     pub until: Time,
@@ -59,8 +60,8 @@ impl RandomPartitions {
         Ok(RandomCuts { state, cut, now, ready, is_over: false })
     }
 
-    /// Samples one node's delay until its next partition, scaled so that the cluster-wide mean is
-    /// `every`.
+    /// Samples the delay until a node starts its next partition. The delay is scaled so that the
+    /// mean interval between partitions across the whole cluster is `every`.
     fn pause(self, nodes: u32, rng: &mut SmallStream) -> Span {
         let mean = self.every.0.saturating_mul(u64::from(nodes));
         rng.span(Span::ZERO, Span(mean.saturating_mul(2)))
@@ -118,7 +119,7 @@ struct PartitionState {
 }
 
 impl PartitionState {
-    /// Returns the time of the next partition or block expiry.
+    /// Returns the next time at which a partition starts or a block expires.
     fn next(&self) -> Time {
         let blocks = self.nodes.iter().map(|(at, _)| *at);
         let times = blocks.chain(self.blocked.values().copied());
@@ -148,9 +149,9 @@ impl PartitionState {
 
     /// Starts a partition around the node `by`.
     ///
-    /// Its side is a random proper subset of the nodes it does not block. It and the reachable
-    /// members of that side then block every other node for a random duration, replacing any
-    /// existing block.
+    /// The node's side of the partition is a random proper subset of the nodes that it is not
+    /// already blocking. The node and the members of its side that it can reach then block all
+    /// other nodes for a random duration. This replaces any existing block between the same nodes.
     fn start_partition(
         &mut self,
         now: Time,

@@ -6,8 +6,9 @@ use crate::world::schedule::{NetworkBaseline, NodePath, Schedule};
 use sim_store::rng::SmallStream;
 use sim_store::time::Span;
 
-/// Isolates the nodes in one random order and reconnects them in another, at intervals of `every`.
-/// A path between two of them stays cut while either is isolated.
+/// Isolates the nodes one by one in a random order, and then reconnects them in a different random
+/// order, at intervals of `every`. The path between two of these nodes stays cut as long as either
+/// node is isolated.
 #[must_use]
 pub fn swizzle(
     baseline: &NetworkBaseline,

@@ -51,8 +51,8 @@ fn watched(nodes: u16) -> (WorldHarness, Notes) {
     (harness, notes)
 }
 
-/// Returns the causal chain of the last record with the given text, newest first. It ends at an
-/// external action or at the first observed event.
+/// Returns the causal chain of the last record with the given text, newest first. The chain ends at
+/// an external action or at the first observed event.
 fn chain(notes: &Notes, last: &str) -> Vec<String> {
     let notes = notes.borrow();
     let begun = notes.first().expect("there should be at least one record").0;

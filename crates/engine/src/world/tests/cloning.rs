@@ -19,8 +19,8 @@ fn cluster(seed: u64) -> World {
     World::new(setup)
 }
 
-/// Applies a random fault and a write, derived only from the seed and round so that equal worlds
-/// stay equal.
+/// Applies a random fault and sends a write. Both depend only on the seed and the round, so
+/// identical worlds stay identical.
 fn disturb(world: &mut World, seed: u64, round: u64) {
     let mut rng = Seed(seed).stream(Purpose::Script, round, 0);
     let node = NodeNo(rng.below(6));

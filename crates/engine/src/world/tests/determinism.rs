@@ -12,7 +12,7 @@ use sim_store::rng::Seed;
 use sim_store::text::log::Level;
 use sim_store::time::Span;
 
-/// An event, its cause, and a label if it is a send or a delivery.
+/// An event, its cause, and a label if the event sent or delivered a packet.
 type Note = (EventId, EventId, Option<&'static str>);
 
 struct Notes(Rc<RefCell<Vec<Note>>>);

@@ -37,7 +37,7 @@ pub(super) enum Seen {
     ClientGone,
     Terminate,
     Answered(usize),
-    /// The error and the number of replies received before it.
+    /// A call failed. The fields are the error and the number of replies received before the error.
     CallFailed(CallError, usize),
 }
 
@@ -203,7 +203,8 @@ impl Program for ScriptedProgram {
     }
 }
 
-/// A world of scripted programs on ports from 7000, each with a control client.
+/// A world of scripted programs that listen on consecutive ports starting at 7000. Each program has
+/// a client that is used to control it.
 pub(super) struct WorldHarness {
     pub(super) world: World<ScriptedProgram>,
     clients: Vec<ClientNo>,

@@ -3,7 +3,8 @@
 use crate::world::tests::harness::{Seen, WorldHarness, setup};
 use sim_store::time::Span;
 
-/// Returns a link from node 0 to node 1 whose last message got a prompt reply, so ACKs are delayed.
+/// Sets up a link from node 0 to node 1. Node 1 has replied promptly to the last message, so it is
+/// now delaying its ACKs.
 fn link() -> WorldHarness {
     let mut setup = setup(2);
     setup.network.nagle = true;

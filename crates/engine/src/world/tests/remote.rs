@@ -80,7 +80,7 @@ fn outbound_connection_reports_close() {
     harness.apply(|world| world.kill(NodeNo(0)));
     harness.run(Span::millis(5));
     assert_eq!(harness.world.take_remote_event(), Some((link, RemoteEvent::Closed)));
-    // A refused connect is also reported as a close.
+    // A refused connection is also reported as `Closed`.
     let link = harness.world.next_remote_link();
     acts(&mut harness, link, RemoteAction::Connect(from, to));
     assert_eq!(harness.world.take_remote_event(), Some((link, RemoteEvent::Closed)));

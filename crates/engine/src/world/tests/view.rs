@@ -76,8 +76,9 @@ fn send_random_command(world: &mut World, rng: &mut SmallStream, node: NodeNo, o
     world.client_send(client, args(command.split(' ')));
 }
 
-/// Asserts that the view of a node matches its state. Returns false without comparing if the node
-/// is down, crashing, or has notices deferred behind a disk write.
+/// Asserts that the view of a node matches the node's actual state. Skips the comparison and
+/// returns false if the node is down, is crashing, or has notices that are waiting for a disk write
+/// to complete.
 fn agrees(world: &World, view: &View, no: NodeNo) -> bool {
     let node_view = view.node(no);
     let Some(running) = &world.machines[no.index()].running else {

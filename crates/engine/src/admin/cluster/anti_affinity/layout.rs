@@ -32,7 +32,8 @@ struct PlacedNode {
 }
 
 impl PlacedNode {
-    /// Returns the ID index of this node's master, or of the node itself if it is a master.
+    /// Returns the interned ID of this node's master, or the node's own interned ID if it is a
+    /// master.
     fn group(self) -> usize {
         self.master.unwrap_or(self.name)
     }
@@ -41,13 +42,14 @@ impl PlacedNode {
 #[derive(Debug)]
 struct HostLoad {
     nodes: Vec<usize>,
-    /// The groups on this host, keyed by the master's ID index.
+    /// The groups on this host, keyed by the interned ID of their master.
     groups: BTreeMap<usize, Group>,
-    /// The offending groups in redis-cli's hash table order, or `None` if the cache is stale.
+    /// The groups that violate anti-affinity, in the order of redis-cli's hash table. This is a
+    /// cache, and is `None` when stale.
     offending: Option<Vec<usize>>,
 }
 
-/// The nodes of one shard on one host, in ascending order.
+/// The nodes of a shard that run on the same host, in ascending order.
 #[derive(Debug, Default)]
 struct Group {
     masters: Vec<usize>,
@@ -67,8 +69,8 @@ impl Group {
         self.cost() > 0 && !self.replicas.is_empty()
     }
 
-    /// Returns the group's first node and whether the group has an offender. The cached list of
-    /// offending groups depends only on these two values.
+    /// Returns the group's first node and whether the group contains a badly placed replica. The
+    /// cached list of offending groups depends only on these two values.
     fn cache_key(&self) -> (Option<usize>, bool) {
         let first = self.masters.first().into_iter().chain(self.replicas.first()).min();
         (first.copied(), self.has_offender())
@@ -76,7 +78,8 @@ impl Group {
 }
 
 impl Layout {
-    /// Creates a layout from the nodes on each host and the ID and master of each node.
+    /// Creates a layout. `hosts` lists the nodes on each host, and `nodes` yields each node's ID
+    /// along with its master's ID.
     pub(super) fn new<'a>(
         hosts: Vec<Vec<usize>>,
         nodes: impl Iterator<Item = (&'a NodeName, Option<&'a NodeName>)>,
@@ -133,7 +136,8 @@ impl Layout {
         hosts.iter_mut().map(|host| host.offending(nodes, hashes).len()).sum()
     }
 
-    /// Returns the first replica of the offending group at index `number`, counting host by host.
+    /// Returns the first replica in the `number`th offending group. Groups are numbered
+    /// consecutively across all hosts.
     pub(super) fn offender(&mut self, mut number: usize) -> usize {
         let Layout { hosts, nodes, hashes, .. } = self;
         for host in hosts {
@@ -201,7 +205,8 @@ impl Layout {
 }
 
 impl HostLoad {
-    /// Returns the groups that have an offender, in redis-cli's hash table order.
+    /// Returns the groups that contain a badly placed replica, in the order of redis-cli's hash
+    /// table.
     ///
     /// The order is reproduced by replaying one lookup and one insertion per node.
     fn offending(&mut self, nodes: &[PlacedNode], hashes: &[u64]) -> &[usize] {
@@ -256,7 +261,8 @@ mod tests {
         assert_eq!(layout.cost(), 300 * SAME_AS_MASTER);
     }
 
-    /// A naive reference implementation of the cost and the offenders (cli §5.5).
+    /// A naive reference implementation that computes the cost and finds the badly placed replicas
+    /// (cli §5.5).
     fn naive_cost(layout: &Layout) -> (usize, Vec<usize>) {
         let (mut cost, mut offenders) = (0, Vec::new());
         for host in &layout.hosts {
