@@ -1,4 +1,5 @@
-//! Only allow-listed input reaches real processes. No test here needs a real server.
+//! Tests that only allow-listed input is passed to real processes. None of these tests needs a real
+//! server.
 #![cfg(unix)]
 
 use std::fs;
@@ -13,7 +14,7 @@ use crate::common;
 
 const CLUSTER: &str = "[cluster]\nmasters = 3\nformed = true\n";
 
-/// Returns the line and the subject of each refusal.
+/// Returns the line number and a description of each item that the allow list rejects.
 #[track_caller]
 fn refusals(text: &str) -> Vec<(usize, String)> {
     let plan = scenario::load("a.toml", text.as_bytes(), &[]);
@@ -25,7 +26,8 @@ fn refusals(text: &str) -> Vec<(usize, String)> {
     refusals.collect()
 }
 
-/// Asserts the refusal of each line of a scenario. An empty subject means that the line is allowed.
+/// Builds a scenario from pairs of a line and the item that is expected to be rejected on that
+/// line, and checks the rejections. An empty item means that the line must be allowed.
 #[track_caller]
 fn assert_lines(lines: &[(&str, &str)]) {
     let text: String = lines.iter().map(|(line, _)| format!("{line}\n")).collect();

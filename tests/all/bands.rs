@@ -11,8 +11,8 @@ use redis_cluster_sim::time::Span;
 /// jitter.
 const SLACK_MS: u64 = 100;
 
-/// The time that a real process needs to be forked, loaded and scheduled. Differences below this
-/// are ignored, because percentages are meaningless for such short times.
+/// The time that it takes to fork, load and schedule a real process. Smaller differences are
+/// ignored, because a relative tolerance is meaningless for such short times.
 pub(crate) const EXEC_MS: u64 = 15;
 
 /// Timings measured on real clusters, in milliseconds.
@@ -65,7 +65,7 @@ fn ms(span: Option<Span>) -> u64 {
 /// Returns the mismatches between simulated and real timings.
 ///
 /// The median may differ by 7% and the 90th percentile by 10%, or by more if sampling error
-/// explains the difference. The real extremes must lie within the simulated range.
+/// explains the difference. The real minimum and maximum must lie within the simulated range.
 pub(crate) fn mismatches(simulated: &Distribution, real: Real) -> Vec<String> {
     let mut mismatches = Vec::new();
     let quantiles = [("median", 50, real.median, 7), ("p90", 90, real.p90, 10)];
@@ -106,8 +106,9 @@ pub(crate) fn describe(name: &str, simulated: &Distribution, real: Real) -> Stri
     format!("{name}: {simulated_ms:?} in {}, real {real_ms:?}{runs}", simulated.count())
 }
 
-/// Returns true if sampling error can explain the real percentile: a sample of `runs` simulated
-/// values would be at least this far off with a probability above 0.1% (two-sided).
+/// Returns true if the difference from the real percentile can be explained by sampling error. This
+/// is the case if a sample of `runs` simulated values has more than a 0.1% chance (two-sided) of
+/// deviating at least as much.
 pub(crate) fn is_within_sampling_error(
     simulated: &Distribution,
     percent: usize,
@@ -119,7 +120,7 @@ pub(crate) fn is_within_sampling_error(
     let share = |count: usize| count as f64 / values.len() as f64;
     let below = share(values.iter().filter(|value| value.as_millis() < real_ms).count());
     let not_above = share(values.iter().filter(|value| value.as_millis() <= real_ms).count());
-    // The percentile is at most `theirs` if more than `rank` samples are at most `theirs`.
+    // The sample percentile is at most `real_ms` if more than `rank` values are at most `real_ms`.
     let low = at_least(rank + 1, runs, not_above);
     let high = 1.0 - at_least(rank + 1, runs, below);
     low.min(high) > 0.0005

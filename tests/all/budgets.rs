@@ -1,4 +1,4 @@
-//! The work budget of scripts and the memory budget of a run.
+//! Tests of the work budget for Lua scripts and the memory budget for a run.
 
 use std::process::Command;
 

@@ -1,5 +1,5 @@
-//! Tests that each challenge is solved by its reference solution, is not solved by an empty one,
-//! and rejects steps that it does not allow.
+//! Tests that each challenge accepts its reference solution, and rejects both an empty solution and
+//! disallowed steps.
 
 use redis_cluster_sim::lesson::challenge::{AttemptResult, Challenge};
 

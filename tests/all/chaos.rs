@@ -1,5 +1,6 @@
-//! Injects random faults of every kind, and checks that nothing panics, that runs are deterministic
-//! with or without an observer, and that all nodes run again once the faults are cleared.
+//! Injects random faults of every kind. The tests check that nothing panics, that runs are
+//! deterministic with or without an observer, and that all nodes can be restarted once the faults
+//! are cleared.
 
 use std::cell::Cell;
 use std::net::{IpAddr, Ipv4Addr};
@@ -119,7 +120,7 @@ fn random_fault(kind: u32, rng: &mut SmallStream) -> Fault {
 }
 
 fn inject_random_fault(world: &mut World, rng: &mut SmallStream) -> ClientNo {
-    // Favour recovery over failure, or soon no node would be running.
+    // Choose recovery actions more often than failures. Otherwise, all nodes would soon be down.
     let kind = match rng.below(2) {
         0 => rng.below(KINDS),
         _ => [0, 5, 14][rng.below(3) as usize],

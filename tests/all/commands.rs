@@ -193,8 +193,8 @@ fn disconnected_replica_can_refuse_to_serve_stale_data() {
     assert!(cluster.call(client, "EXEC").error().unwrap().starts_with("EXECABORT"));
 }
 
-/// Returns the recorded key commands in order, except those with quoted arguments. All their keys
-/// hash to one slot.
+/// Returns the recorded commands that operate on keys, in order, skipping commands with quoted
+/// arguments. All of the keys hash to the same slot.
 fn changes() -> Vec<String> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/replies");
     let mut changes = Vec::new();

@@ -108,8 +108,9 @@ fn reported_causes_hold_for_all_schedules() {
     assert!(enough > 150 && needed > 100, "{enough} {needed}");
 }
 
-/// Reruns each schedule with only the reported causes, and then without each cause. Returns the
-/// number of sufficiency checks and necessity checks.
+/// Reruns each schedule with only the faults that were reported as causes, and then with each of
+/// those faults removed in turn. Returns the number of sufficiency checks and the number of
+/// necessity checks.
 fn check_causes(schedules: impl Iterator<Item = Vec<NodeFault>>) -> (usize, usize) {
     let (mut sufficient, mut necessary) = (0, 0);
     for faults in schedules {

@@ -56,8 +56,8 @@ fn a_manual_failover_loses_nothing_and_blocks_writes_for_ten_seconds_15_13() {
     let slow = cluster.connect(0);
     let reader = cluster.connect(0);
     assert_eq!(cluster.call(slow, &format!("SET {KEY} before")), Reply::ok());
-    // Pause the voters to stall the failover, so that a write reaches the master while it has
-    // paused its clients but still owns the slot.
+    // Pause the voters to stall the failover. This lets a write reach the master while its clients
+    // are paused but it still owns the slot.
     let start = cluster.world.now();
     cluster.world.pause(NodeNo(1)).unwrap();
     cluster.world.pause(NodeNo(2)).unwrap();

@@ -5,7 +5,8 @@ use crate::bands::{Real, describe, mismatches, on_one_host, sweep};
 use redis_cluster_sim::sweep::Distribution;
 use redis_cluster_sim::time::Span;
 
-/// Seeds for each of the six pairs of victim and observer, or about 1,000 runs in total.
+/// The number of seeds for each of the six combinations of killed master and observer. This gives
+/// about 1,000 runs in total.
 const SEEDS: u64 = 167;
 
 /// Builds a scenario that kills a master at a random time. The real clusters were observed through
@@ -123,8 +124,8 @@ impl Case {
         let nodes = self.masters * (1 + self.replicas_per_master);
         let addresses: String =
             (7_000..7_000 + nodes).map(|port| format!(" 127.0.0.1:{port}")).collect();
-        // As in the real runs, all nodes start together and the fault waits until the replicas are
-        // set up.
+        // As in the real runs, all nodes start together, and the fault is only injected once the
+        // replicas are set up.
         let steps = format!(
             r#"
             "wait 0s..1s",

@@ -84,9 +84,11 @@ fn table(header: &str, rows: impl IntoIterator<Item = String>) -> String {
     table
 }
 
-/// Formats a row from a name and a description, keeping any further cells from the current table.
+/// Formats a table row from a name and a description, copying the remaining cells from the current
+/// table.
 ///
-/// The further cells are maintained by hand, so a new name needs a row before it can be updated.
+/// The remaining cells are maintained by hand, so the row for a new name must be added manually
+/// before the table can be regenerated.
 fn annotated_row(current: &str, name: &str, description: &str) -> String {
     let prefix = format!("| `{name}` | ");
     let (_, annotations) = current
@@ -148,7 +150,7 @@ pub(crate) struct Finding {
     path: String,
     title: String,
     versions: String,
-    /// The modelled versions on which running the scenario contradicts `versions`.
+    /// The modelled versions on which the result of running the scenario does not match `versions`.
     pub(crate) differs_on: Vec<String>,
     /// The URL of the first upstream report.
     report: Option<String>,

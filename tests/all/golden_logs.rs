@@ -65,9 +65,10 @@ fn names(logs: &Logs) -> Vec<(String, &'static str)> {
     logs.iter().map(|(node, lines)| (id(lines), *node)).collect()
 }
 
-/// Removes the crash report, because a simulated process has no registers or memory to dump. The
-/// report ends at the first line of the next process, which is appended to the unterminated last
-/// line of the report.
+/// Removes the crash report, because a simulated process has no registers or memory to dump.
+///
+/// The report's last line has no trailing newline, so the first log line of the next process is
+/// appended to it. That log line marks the end of the report.
 fn without_crash_report(lines: &[String]) -> Vec<String> {
     let mut kept = Vec::new();
     let mut in_report = false;

@@ -276,7 +276,8 @@ fn step_accepts_several_node_variables() {
         "heal",
         "kill {owner} {heir} 7000",
     ]);
-    // Two variables that name the same node are only detected at run time.
+    // Validation cannot tell that two variables name the same node, so this is only detected at run
+    // time.
     let names = ["let heir = replica of 7000", "let owner = master of {heir}"];
     let impossible = Ending::Impossible;
     assert_fails(&[names[0], names[1], "kill {owner} 7000"], impossible, "again here");
@@ -338,9 +339,9 @@ fn record_run(plan: &Plan) -> RecordLog {
     log
 }
 
-/// Asserts that removing read-only checks from a scenario does not change the run. Removes all of
-/// them, then the even ones, then the odd ones. Expectations on commands with side effects are
-/// kept.
+/// Asserts that removing read-only checks from a scenario does not change the run. The scenario is
+/// run without any checks, then without the even-numbered checks, and then without the odd-numbered
+/// checks. Expectations on commands with side effects are always kept.
 fn assert_checks_have_no_effect(name: &str) {
     let plan = common::load(name, &[]);
     let whole = record_run(&plan);
@@ -394,8 +395,8 @@ fn expectations_do_not_affect_any_scenario() {
     scenarios().iter().for_each(|name| assert_checks_have_no_effect(name));
 }
 
-/// While a node is loading its dataset, the audit cannot know which keys it will have, so writes
-/// count as unknown rather than lost.
+/// While a node is loading its dataset, the audit cannot know which keys the node will have, so
+/// writes count as unknown rather than lost.
 #[test]
 fn audit_during_loading_reports_no_lost_writes() {
     let text = r#"

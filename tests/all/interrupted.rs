@@ -134,8 +134,9 @@ fn fix_repairs_a_reshard_aborted_at_any_request() {
         }
         assert!(text.contains(&format!("aborted after request {count}: ")), "{text}");
     }
-    // `fix` prompts only if the slot has no owner, which happens when the source has received
-    // `SETSLOT NODE` and the target has not. The target is next or last in the node list.
+    // `fix` only prompts if the slot has no owner. This happens when the source has received
+    // `SETSLOT NODE` but the target has not. The target is either the next or the last node to
+    // receive the command.
     assert!(prompted == [15] || prompted == [15, 16], "{prompted:?}");
 }
 

@@ -1,5 +1,5 @@
-//! Compares with real clusters how long gossip takes until all nodes know each other, after they
-//! have all met the same node.
+//! Measures how long it takes all nodes to discover each other through gossip after meeting the
+//! same node, and compares the result with real clusters.
 
 use crate::bands::{on_one_host, sweep};
 use redis_cluster_sim::sweep::Distribution;

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use crate::common::{self, files_below};
 
-/// The modules of each crate, lowest layer first. A module may only import from lower layers, not
-/// from its own. The scenario crate is not layered.
+/// The modules of each crate, grouped into layers with the lowest layer first. A module may only
+/// import from lower layers, not from its own layer. The scenario crate is not layered.
 const LAYERS: [(&str, &[&[&str]]); 6] = [
     (
         "crates/store/src",
@@ -124,7 +124,6 @@ fn the_architecture_page_names_only_paths_that_exist() {
     }
 }
 
-/// Checks at compile time that released paths still resolve, for paths that no released test
 /// Returns the name of the type that a line defines.
 fn defined_type(line: &str) -> Option<&str> {
     let words = line.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');

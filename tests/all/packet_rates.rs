@@ -10,7 +10,7 @@ use redis_cluster_sim::world::{Setup, World};
 const WARM_UP: Span = Span::secs(60);
 const MEASURED: Span = Span::secs(120);
 
-/// Returns the PINGs sent per node and second in an idle cluster.
+/// Returns the number of PINGs that each node sends per second in an idle cluster.
 fn ping_rate(masters: u16, replicas_each: u16, node_timeout: Millis) -> f64 {
     let config = Config { port: 7000, node_timeout, ..Config::default() };
     let mut world: World = World::new(Setup::cluster(Seed(1), masters, replicas_each, &config));

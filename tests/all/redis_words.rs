@@ -59,7 +59,8 @@ fn case(name: &str) -> Plan {
     common::load(&format!("tests/data/first_use/{name}.toml"), &[])
 }
 
-/// Asserts that each wording, separated by `;`, parses to the same step as the canonical one.
+/// Asserts that each of the alternative wordings, which are separated by `;`, parses to the same
+/// step as the canonical wording.
 fn assert_synonyms(verb: &str, table: &[(&str, &str)]) {
     for (canonical, wordings) in table {
         let parse = |words: &str| {

@@ -339,7 +339,8 @@ fn differences(expected: &str, actual: &str) -> Vec<String> {
         .collect()
 }
 
-/// Returns true if the replies match. A leading `~` marks a line that has the reply of 6.2.3.
+/// Returns true if the replies match. A leading `~` marks an expected line that contains the reply
+/// from Redis 6.2.3.
 fn same(expected: &[String], actual: &[String]) -> bool {
     let expected = expected.iter().map(|line| line.strip_prefix("~ ").unwrap_or(line));
     expected.eq(actual)
@@ -381,8 +382,8 @@ fn replies_match_the_default_version() {
     assert!(commands > 1_000, "only {commands} commands were compared");
 }
 
-/// Hosts written against earlier releases do not accept frames and rely on `Typist` to recover the
-/// RESP3 types.
+/// Host implementations written for earlier releases of this crate do not accept frames. They rely
+/// on `Typist` to recover the RESP3 types.
 #[test]
 fn legacy_hosts_get_resp3_types() {
     let version = Version::named("redis-8.10").unwrap();

@@ -1,4 +1,5 @@
-//! The shipped scenarios. `sim test` compares them with their snapshots, and `sim test --update` accepts a change.
+//! Tests of the bundled scenarios. `sim test` compares their output with snapshots, and
+//! `sim test --update` updates the snapshots.
 
 use std::process::Command;
 
@@ -55,8 +56,9 @@ fn every_scenario_passes_with_any_seed() {
     }
 }
 
-/// A preformed cluster must start with the current epoch that `redis-cli --cluster create` would
-/// leave, or the one given in its listing. If the epoch were lower, TAKEOVER would not bump it.
+/// A preformed cluster must start with the same current epoch as after
+/// `redis-cli --cluster create`, or with the epoch given in its listing. If the epoch were lower,
+/// TAKEOVER would not bump it.
 #[test]
 fn a_takeover_gets_a_new_epoch_8_5_1() {
     for name in names("tests/data/takeover") {

@@ -20,7 +20,7 @@ fn scratch_dir(name: &str) -> PathBuf {
     place
 }
 
-/// Writes a campaign directory in which `tried` is the JSON for the completed seeds.
+/// Writes a campaign directory. `tried` is the JSON value that describes the completed seeds.
 fn campaign(parent: &Path, name: &str, tried: &str) {
     let dir = parent.join(name);
     std::fs::create_dir(&dir).unwrap();

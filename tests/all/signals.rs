@@ -124,7 +124,7 @@ fn the_command_gets_the_signal_and_is_served_while_it_cleans_up() {
     }
 }
 
-/// Starts a child and a daemon that both ignore SIGTERM.
+/// A shell script that starts a child process and a daemon, both of which ignore SIGTERM.
 const STUBBORN: &str = "trap '' TERM; echo $$ >pids; sleep 300 & echo $! >>pids
     setsid sh -c 'sleep 300 & echo $! >>pids'; touch ready";
 

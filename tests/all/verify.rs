@@ -125,12 +125,12 @@ fn servers() -> Option<PathBuf> {
 enum Strictness {
     Everything,
     /// Compares only the final CLUSTER NODES output and whether all steps completed, since races
-    /// resolve differently in each run.
+    /// can have a different outcome in each run.
     End,
 }
 
-/// Scenarios whose final state may differ, because slot ownership depends on a race or because the
-/// proxies change when a partition is detected.
+/// Scenarios whose final state may differ from the simulation. Either slot ownership depends on a
+/// race, or the proxies affect how quickly a partition is detected.
 const OTHER_ENDS: [&str; 2] = ["two_reshards_lose_slots", "restarted_master_needs_no_majority"];
 
 /// Returns true if the report has no differences that matter at this strictness.
@@ -143,8 +143,8 @@ fn is_match(report: &Value, strictness: Strictness) -> bool {
             && nodes.all(|text| text["differences"].as_array().unwrap().is_empty())
 }
 
-/// Compares scenarios with real servers, `jobs` at a time. Failed comparisons are retried,
-/// because a loaded machine can delay the real servers.
+/// Compares scenarios with real servers, running `jobs` comparisons at a time. Failed comparisons
+/// are retried, because a loaded machine can delay the real servers.
 fn assert_same(scenarios: Vec<PathBuf>, jobs: usize, strictness: Strictness) {
     let Some(server) = servers().map(|folder| folder.join("redis-server")) else { return };
     let compare = |scenario: &Path| {

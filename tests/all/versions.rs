@@ -1,5 +1,5 @@
-//! Tests for version rules. Each rule is enabled on its own on Redis 6.2.3 and must have its
-//! documented effect.
+//! Tests for version rules. Each test enables a single rule on Redis 6.2.3 and checks that the rule
+//! has its documented effect.
 
 use redis_cluster_sim::fuzz::trial;
 use redis_cluster_sim::node::rules::{Rule, Version};
@@ -8,8 +8,8 @@ use redis_cluster_sim::scenario;
 
 use crate::common;
 
-/// A rule, the number of masters and of replicas per master, and a script that passes only with the
-/// rule enabled.
+/// A test case for a rule. It consists of the rule, the numbers of masters and replicas per master,
+/// and a script that only passes when the rule is enabled.
 type Experiment = (Rule, [u32; 2], &'static [&'static str]);
 
 /// Rules that are not listed here are covered by unit tests.
@@ -253,8 +253,8 @@ const EXPERIMENTS: &[Experiment] = &[
     ),
 ];
 
-/// A third node receives a heartbeat from the demoted master before it receives one from the new
-/// master.
+/// A third node receives a heartbeat from the demoted master before the first heartbeat from the
+/// new master.
 const DELAYED_NEW_MASTER: &[&str] = &[
     "cut 7001 -> 7003 and 7003 -> 7001 for 4s",
     "redis-cli -p 7003 cluster failover",
@@ -293,7 +293,8 @@ fn each_rule_has_its_documented_effect() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Proposed fixes that no released version has, each with the scenario that it fixes.
+/// Proposed fixes that are not in any released version, each paired with the scenario that it
+/// fixes.
 const PROPOSED_FIXES: &[(Rule, &str)] = &[
     (Rule::LostPingsAreGivenUp, "found/rebooted_master_stays_failed"),
     (Rule::ClocksAreSteady, "found/clock_ahead_at_start"),

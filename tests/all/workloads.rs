@@ -128,8 +128,8 @@ fn minority_writes_are_lost_until_clusterdown() {
         let summary = &log.summaries[0];
         let cut = log.done("partition 7000 | rest");
         let stop = log.done("wait until 7000 state fail");
-        // A PING is sent when the last PONG is half a node timeout old, and it expires after a full
-        // timeout. `clusterCron` checks this every 100 ms.
+        // A PING is sent half a node timeout after the last PONG, and times out after a full node
+        // timeout. `clusterCron` checks both conditions every 100 ms.
         let stopped_ms = stop.since(cut).as_millis();
         assert!((2_000..=3_100).contains(&stopped_ms), "seed {seed}: {stopped_ms} ms");
 
@@ -143,8 +143,8 @@ fn minority_writes_are_lost_until_clusterdown() {
         assert!(last + Span::millis(30) > stop, "seed {seed}: {last:?}, stopped at {stop:?}");
         assert_eq!(summary.figure(Figure::LostUnseen), 0, "seed {seed}");
 
-        // Every write acknowledged between the partition and CLUSTERDOWN must be lost. Count them
-        // by rerunning the same seed up to each of those points.
+        // Every write acknowledged between the partition and CLUSTERDOWN must be lost. To count
+        // these writes, rerun the same seed once up to the partition and once up to CLUSTERDOWN.
         let acknowledged = |steps: &str| {
             summaries(&cluster(BESIDE, "", steps), seed)[0].figure(Figure::Acknowledged)
         };
@@ -169,8 +169,8 @@ fn acknowledgement_is_attributed_to_the_node_not_the_address() {
     assert_eq!(summary.figure(Figure::Lost), 0, "{summary:?}");
 }
 
-/// A partitioned master is replaced, but its slots are later migrated from it, along with
-/// acknowledged writes that its successor never received.
+/// A partitioned master is replaced, but its slots are later migrated away from it. The migration
+/// includes acknowledged writes that the new master never received.
 #[test]
 fn writes_migrated_from_a_stale_master_are_not_lost() {
     let head = common::three_masters(1_000, "");
@@ -234,8 +234,8 @@ fn workload_stops_once_no_command_is_in_flight() {
     }
 }
 
-/// After a failover, a list contains the replicated elements followed by the newer ones. A push
-/// that got no reply may have been applied twice or not at all.
+/// After a failover, each list contains the elements that were replicated, followed by the elements
+/// pushed after the failover. A push that got no reply may have been applied twice or not at all.
 #[test]
 fn list_elements_are_accounted_for_after_failover() {
     let text = common::three_masters(2_000, "")
@@ -272,8 +272,8 @@ fn redis_rb_cluster_gives_up_after_16_attempts() {
         assert_eq!(all[0].unreachable + all[0].unanswered, 8 * moved, "seed {seed}");
         assert_eq!(all[0].redirections, 7 * moved, "seed {seed}");
         assert_eq!(all[0].given_up, 0, "seed {seed}");
-        // Each failed command sleeps 100 ms four times during its last eight attempts. The
-        // successful commands in between take about 40 ms.
+        // Each failed command sleeps four times for 100 ms during its last eight attempts. The
+        // successful commands between two failures take about 40 ms in total.
         let milliseconds = 30_000 / moved;
         assert!((425..475).contains(&milliseconds), "seed {seed}: one in {milliseconds} ms");
     }
@@ -348,7 +348,8 @@ fn partition_experiment_matches_published_rates() {
 fn partition_experiment_loses_a_plausible_number_of_writes() {
     let (minutes, seeds) = (20, [69, 1, 2, 3]);
     let lost: u64 = seeds.map(|seed| minutes_of_partitions(minutes, seed).lost).iter().sum();
-    // Two hours typically lose 20 to 80 writes. Most of a day's losses come from rare bursts.
+    // A two-hour run typically loses 20 to 80 writes. Over a whole day, most losses come from rare
+    // bursts.
     let minutes = minutes * seeds.len() as u64;
     assert!((20 * minutes / 120..=80 * minutes / 120).contains(&lost), "{lost} in {minutes} min");
 }
@@ -369,7 +370,7 @@ fn partition_experiment_matches_over_a_full_day() {
     };
     same(&DOCUMENTED, 130);
     same(&PUBLISHED, 300);
-    // The limit is several times the duration on an idle core.
+    // The limit is several times the expected run time on an idle core.
     assert!(took < 600, "a day takes a minute or two, not {took} s");
 }
 

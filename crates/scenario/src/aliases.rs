@@ -20,8 +20,10 @@ const CLUSTER_KEYS: [(&str, &str); 8] = [
 ];
 const PER_MASTER: &str = "replicas-per-master";
 
-/// Normalises the tables of a scenario, and returns an error for each ambiguous alias. Spans beyond
-/// `file_length` belong to command-line overrides.
+/// Normalises the tables of a scenario, and returns an error for each ambiguous alias.
+///
+/// A span that starts after `file_length` refers to a command-line override rather than to the
+/// file.
 pub(super) fn normalise(root: &mut TreeTable<'_>, file_length: usize) -> Vec<Diagnostic> {
     let mut errors = Vec::new();
     move_version_to_cluster(root, file_length);
@@ -63,7 +65,8 @@ fn rename(cluster: &mut TreeTable<'_>, alias: &str, canonical: &'static str) -> 
     if cluster.get(canonical).is_some() {
         return None;
     }
-    // `masters = 3, replicas = 3` may mean six nodes or twelve.
+    // `masters = 3, replicas = 3` is ambiguous: it could mean three replicas in total or three per
+    // master.
     let counts = integer(cluster, "masters").zip(integer(cluster, alias));
     let ambiguous = counts.filter(|&(masters, replicas)| {
         matches!(alias, "replicas" | "slaves") && masters > 1 && replicas >= masters
@@ -122,8 +125,8 @@ fn move_version_to_cluster(root: &mut TreeTable<'_>, file_length: usize) {
     }
 }
 
-/// Converts `version = 8.10` to a string using its source digits, because as a float it would equal
-/// 8.1.
+/// Converts a numeric version such as `version = 8.10` to a string. The digits are copied from the
+/// source, because 8.10 and 8.1 are the same float.
 fn version_to_string(table: &mut TreeTable<'_>) {
     let Some(value) = table.get_mut("version").map(Spanned::get_mut) else { return };
     let digits = match value {
@@ -134,8 +137,8 @@ fn version_to_string(table: &mut TreeTable<'_>) {
     *value = DeValue::String(digits.into());
 }
 
-/// Converts durations in a `config` table, such as `cluster-node-timeout = "3s"`, to the
-/// directive's own unit.
+/// Converts each duration in a `config` table, such as `cluster-node-timeout = "3s"`, to a number
+/// in the unit that the directive expects.
 fn durations_to_numbers(parent: &mut TreeTable<'_>) {
     let Some(config) = table_mut(parent, "config") else { return };
     let keys: Vec<_> = config.keys().cloned().collect();

@@ -1,4 +1,5 @@
-//! The released names of methods that have been renamed. Nothing in the workspace calls them.
+//! Old names of renamed methods, kept for backwards compatibility. Nothing in the workspace calls
+//! them.
 
 use sim_engine::network::NodeNo;
 use sim_store::renamed_methods;

@@ -20,11 +20,11 @@ pub enum Condition {
     Not(Box<Condition>),
     /// The condition holds for each of these nodes. Nodes that are not running are skipped.
     Every(Vec<(NodeNo, Condition)>),
-    /// A condition holds for each of these nodes, running or not.
+    /// The condition holds for each of these nodes, including nodes that are not running.
     Each(Vec<(NodeNo, Condition)>),
     /// Every running node reports this `cluster_state`.
     Cluster(State),
-    /// Every running node assigns every slot to the same node.
+    /// All running nodes agree on the owner of every slot.
     NodesAgree,
     /// No running node sees two masters with the same config epoch.
     EpochsDiffer,
@@ -53,8 +53,8 @@ pub enum Condition {
 impl Condition {
     /// Returns this condition with PFAIL replaced by FAIL, or `None` if it does not mention PFAIL.
     ///
-    /// A wait for PFAIL must also end on FAIL, because a node can be marked as failed without ever
-    /// being listed as `fail?`.
+    /// A step that waits for PFAIL must also accept FAIL, because a node can be marked as failed
+    /// without ever being listed as `fail?`.
     pub fn with_pfail_as_fail(&self) -> Option<Condition> {
         match self {
             Condition::Sees(node, other, PeerStatus::Pfail) => {
@@ -85,8 +85,8 @@ impl Condition {
         }
     }
 
-    /// Builds the condition `NODE joined`, which `redis-cli --cluster` requires before it uses a
-    /// node.
+    /// Builds the condition `NODE joined`, which holds once the node is ready to be used by
+    /// `redis-cli --cluster`.
     ///
     /// The node must report `cluster_state:ok` and have completed the handshake with every running
     /// node, in both directions. Other new nodes that only know themselves are ignored.
@@ -259,8 +259,8 @@ fn for_each(
     Ok(each)
 }
 
-/// Returns true if the next word is followed by `=`. It is then a key, even if it matches a keyword
-/// that was added later.
+/// Returns true if the next word is followed by `=`. Such a word is always parsed as a key, so that
+/// adding a keyword does not break existing scenarios.
 fn is_key(cursor: &Cursor<'_>) -> bool {
     cursor.ahead().get(1).is_some_and(|word| word.text == "=")
 }

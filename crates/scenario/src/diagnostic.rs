@@ -15,7 +15,7 @@ use crate::visible::sanitised;
 /// The maximum number of errors to display per file. Further errors are only counted.
 const MAX_SHOWN: usize = 20;
 
-/// The prefix of the label of a failed condition.
+/// The prefix that starts the label when a condition fails.
 pub const FOUND: &str = "found: ";
 
 /// An error with a location in the source text.
@@ -50,13 +50,14 @@ pub enum Topic {
     Syntax,
     /// A step needs a node that no earlier step starts.
     NeverStarted,
-    /// A phrase that is known to be ambiguous. Its hint takes precedence over generic hints.
+    /// The step uses a phrase that is known to be ambiguous. The hint for this error takes
+    /// precedence over generic hints.
     Wording,
 }
 
 /// The error returned for an invalid scenario.
 ///
-/// It displays its diagnostics as the command line does, but without colours.
+/// Its `Display` output is the same as on the command line, but without colours.
 #[warn(missing_docs)]
 pub struct Rejected {
     /// The source text of the scenario.

@@ -18,8 +18,8 @@ pub fn cluster(name: &str, bytes: &[u8]) -> Result<ListedCluster, Box<Rejected>>
     read_all(&files, |texts| listing::read(texts[0].1))
 }
 
-/// Decodes `files`, passes them to `read`, and converts its errors to diagnostics. `read` receives
-/// each text with its offset in the combined source.
+/// Decodes `files`, passes them to `read`, and converts any errors to diagnostics. The `read`
+/// callback receives each file's text together with its offset in the combined source.
 ///
 /// # Errors
 /// Returns the errors from `read`.

@@ -28,7 +28,7 @@ impl NodeFile {
     }
 }
 
-/// The file names that the nodes' configurations specify.
+/// The file names that are set in each node's configuration.
 #[derive(Debug, Clone, Default)]
 pub struct FileNames {
     /// Each name is an absolute path if the directory is known.

@@ -57,7 +57,8 @@ pub(super) struct Imports<'a> {
 struct OutsideFile {
     /// The span of the file's text in the source.
     text: ByteSpan,
-    /// The span of the reference, inside the scenario's directory, that led to this file.
+    /// The span of the reference that led to this file. The reference is always in a file inside
+    /// the scenario's directory.
     named_at: ByteSpan,
 }
 
@@ -66,7 +67,8 @@ impl<'a> Imports<'a> {
         Imports { files, reads: 0, bytes: 0, outside: Vec::new() }
     }
 
-    /// Replaces the file names in `file` with the contents of the files. Returns notes about directives that have no effect.
+    /// Replaces the file names in `file` with the contents of the files. Returns notes about
+    /// directives that have no effect.
     pub(super) fn resolve(
         &mut self,
         file: &mut ScenarioFile,
@@ -89,7 +91,8 @@ impl<'a> Imports<'a> {
         }
         let Some(conf) = &file.redis_conf else { return Vec::new() };
         let value = conf.value.trim();
-        // Both a file name and a one-line redis.conf can contain spaces.
+        // A space does not prove that the value is inline text, because a file name can also
+        // contain spaces.
         let is_text =
             value.contains('\n') || value.contains(' ') && self.files.read(value).is_err();
         match self.text_of(conf, is_text, source) {
@@ -188,8 +191,9 @@ impl<'a> Imports<'a> {
         self.outside.iter().find(|file| (file.text.start..=file.text.end).contains(&span.start))
     }
 
-    /// Redacts files outside the scenario's directory from the source and the errors. All errors in
-    /// such a file are replaced by a single error that only gives the first line number.
+    /// Removes the contents of files outside the scenario's directory from the source and the
+    /// errors. All errors in such a file are replaced by a single error, which only gives the line
+    /// number of the first problem.
     pub(super) fn redact(&self, source: &mut Source, errors: &mut Vec<Diagnostic>) {
         let mut replacements = Vec::new();
         for file in &self.outside {

@@ -28,7 +28,7 @@ pub struct ClientQuery {
     /// The number of times to send the command.
     pub times: u64,
     /// Whether the step has an explicit `N times`. If so, `{n}` in the command and in the assertion
-    /// counts from 0.
+    /// expands to the repetition number, starting at 0.
     pub counts: bool,
     pub asked: QueryTarget,
     pub command: Vec<ArgTemplate>,
@@ -76,7 +76,7 @@ pub enum QueryTarget {
     Nodes(Vec<NodeNo>),
     /// All running nodes.
     Running,
-    /// Starts at this node and follows redirections, like `redis-cli -c`.
+    /// Sends the command to this node and follows redirections, like `redis-cli -c`.
     Cluster(NodeNo),
 }
 

@@ -81,7 +81,8 @@ pub fn load_with(
     load_from(name, bytes, overrides, &files)
 }
 
-/// Like [`load_with`], for a source that distinguishes files outside the scenario's directory.
+/// Like [`load_with`], but takes a [`FileSource`], which can report that a file is outside the
+/// scenario's directory.
 ///
 /// # Errors
 /// Returns all errors in the scenario and its files.
@@ -95,10 +96,12 @@ pub fn load_from(
     finish(file, source, errors, files)
 }
 
-/// Loads generated tables without their steps, for a [`ScriptBuilder`](plan::ScriptBuilder) to continue.
+/// Validates the settings of a generated scenario, ignoring its steps. Use a
+/// [`ScriptBuilder`](plan::ScriptBuilder) to add steps to the result.
 ///
 /// # Errors
-/// Returns the errors in the tables. They have no location, because there is no text.
+/// Returns all errors in the settings. The errors have no location, because there is no source
+/// text.
 pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
     let no_files: Files<'_> =
         &|_| Err("external files are not available in this context".to_owned());
@@ -106,7 +109,7 @@ pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
     finish(file, Source::new("", String::new()), Vec::new(), &no_files)
 }
 
-/// Like [`load_from`], with the nodes of an existing cluster. The script may be empty.
+/// Like [`load_from`], but takes the nodes from an existing cluster. The script may be empty.
 ///
 /// # Errors
 /// Returns all errors in the scenario and its files.
@@ -174,7 +177,8 @@ pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<
     // An invalid value that several nodes share is reported once per node, so remove the
     // duplicates.
     diagnostics.dedup();
-    // The parser guesses the value after a syntax error, so other errors about that value are noise.
+    // The parser guesses the value after a syntax error, so any other errors on the same line would
+    // be misleading.
     let line =
         |it: &Diagnostic| (source.piece(it.span.start).start, source.location(it.span.start).line);
     let broken: Vec<_> =

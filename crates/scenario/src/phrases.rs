@@ -1,25 +1,29 @@
 //! Rewrites alternative phrasings of steps and conditions into the canonical grammar.
 //!
-//! The parsers accept one spelling of each step. All others are rows in the `steps` and
-//! `conditions` tables: a pattern with its canonical replacement, or with a hint if the phrase is
-//! ambiguous.
+//! The parsers accept only one spelling of each step. Every other spelling is a row in the `steps`
+//! or `conditions` table. A row maps a pattern to its canonical replacement, or to a hint if the
+//! phrase is ambiguous.
 //!
 //! A pattern matches the start of a line, ignoring case. A quoted word never matches a keyword.
 //!
 //! | token | matches |
 //! |---|---|
-//! | `a\|b`, `[a\|b]` | one of these words; the same, but optional |
-//! | `'a\|b` | one of these words, also in quotes |
+//! | `a\|b` | one of these words |
+//! | `[a\|b]` | one of these words, or nothing |
+//! | `'a\|b` | one of these words, even if it is quoted |
 //! | `NAME=a\|b` | one of these words, captured as `NAME` |
-//! | `NODE`, `PEER`; `NODES`, `PEERS` | one node; a list of nodes, zones and hosts |
+//! | `NODE`, `PEER` | one node |
+//! | `NODES`, `PEERS` | a list of nodes, zones and hosts |
 //! | `SUBJECT` | the nodes that a condition is about, with `not` before or after them |
 //! | `ANY` | as few words as possible |
 //! | `NOT` | an optional `not` |
-//! | `EOL`; `END` | the end of the line; also a pipe, `for` or `within`. Both consume nothing |
+//! | `EOL` | the end of the line |
+//! | `END` | the end of the line, a pipe, `for` or `within`, without consuming it |
 //! | other uppercase names | one word of a class; see `is_in_class` |
 //!
-//! In a replacement, `$NAME` inserts a capture, `$name` inserts it in lowercase, and `+` joins two pieces into one word.
-//! The words after the match are kept. Captured words keep their location in the file.
+//! In a replacement, `$NAME` inserts a capture, `$name` inserts it in lowercase, and `+` joins two
+//! pieces into one word. The words after the match are kept. Captured words keep their location in
+//! the file.
 
 mod conditions;
 mod steps;
@@ -32,13 +36,13 @@ use crate::step;
 use crate::units;
 use crate::words::{Cursor, Line, Word};
 
-/// The maximum number of rewrites per line, which bounds input such as `is a a a …`. Real phrases
-/// need fewer than ten.
+/// The maximum number of rewrites per line. This limits the work spent on input such as
+/// `is a a a …`. Real phrases need fewer than ten rewrites.
 const PASSES_MAX: usize = 24;
 
 /// A pattern and its replacement.
 type Synonym = (&'static str, &'static str);
-/// A pattern for an ambiguous phrase, with the label and the hint of its error.
+/// A pattern for an ambiguous phrase, followed by the error label and the hint to report for it.
 type Advice = (&'static str, &'static str, &'static str);
 
 /// Rewrites a step to its canonical wording. No pattern matches a canonical step.
@@ -51,8 +55,8 @@ pub(super) fn explain_step(line: &Line, error: Diagnostic) -> Diagnostic {
     advise(line, steps::ADVICE).unwrap_or(error)
 }
 
-/// Parses the rest of the line as a condition, first as written and then with synonyms replaced.
-/// This order preserves keys that are spelled like a synonym, as in `7000 leader = a`.
+/// Parses the rest of the line as a condition. The line is tried as written before any synonyms are
+/// replaced, so that a key can have the same name as a synonym, as in `7000 leader = a`.
 ///
 /// # Errors
 /// Fails if neither form is a valid condition.
@@ -274,10 +278,12 @@ fn is_in_class(class: &str, word: &str) -> bool {
         "UNIT" => units::is_unit_of_time(word),
         "DURATION" => units::span_range(word).is_ok(),
         "VERB" => step::verbs().any(|verb| verb != word && verb.eq_ignore_ascii_case(word)),
-        // `COMMAND` is any Redis command. `REDIS` excludes those that are also step keywords.
+        // `COMMAND` matches any Redis command. `REDIS` only matches commands that are not also step
+        // keywords.
         "COMMAND" => step::is_redis_command(word),
         "REDIS" => step::is_redis_command(word) && !step::verbs().any(|it| it == lowercase()),
-        // A numeric CLUSTER INFO field, the same without its `cluster_` prefix, and an INFO field.
+        // `FIELD` matches a numeric CLUSTER INFO field, `SHORT` matches such a field without its
+        // `cluster_` prefix, and `INFO` matches an INFO field.
         "FIELD" => fields::is_counter(&lowercase()),
         "SHORT" => fields::is_short_counter(&lowercase()),
         "INFO" => fields::is_info_field(&lowercase()) && lowercase() != "role",
@@ -285,7 +291,8 @@ fn is_in_class(class: &str, word: &str) -> bool {
     }
 }
 
-/// Recognises a port, an address with a port, or a name from `let`. The parser checks later that the node exists.
+/// Returns true if `word` looks like a port, an address with a port, or a name defined by `let`.
+/// The parser checks later whether the node exists.
 fn looks_like_node(word: &str) -> bool {
     let port = word.rsplit_once(':').map_or(word, |(_, port)| port);
     let is_port = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
@@ -314,8 +321,8 @@ fn node_list(words: &[Word]) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// Guards against typos in the tables: an unknown token only panics when a line reaches it, and
-    /// an unknown capture is silently dropped.
+    /// Checks the tables for typos. Without this test, an unknown token would only panic when some
+    /// input reached it, and an unknown capture would be silently dropped.
     #[test]
     fn patterns_use_known_tokens_and_captures() {
         let synonyms = steps::SYNONYMS.iter().chain(conditions::SYNONYMS).copied();

@@ -18,7 +18,7 @@ use crate::source::{ByteSpan, Source};
 use sim_engine::codec::split_args;
 use sim_node::config::{self, Config, ConfigError};
 
-/// The maximum `include` depth, used to detect cycles.
+/// The maximum `include` depth. Exceeding it is treated as a cycle.
 const DEPTH_MAX: usize = 16;
 
 /// The directives read from a redis.conf.
@@ -88,7 +88,8 @@ impl ConfReader<'_, '_> {
         }
     }
 
-    /// Parses one line. `has_saved` tracks whether the current file has already had a `save` line.
+    /// Parses one line. `has_saved` tracks whether a `save` line has already been seen in the
+    /// current file.
     fn line(&mut self, line: &str, span: ByteSpan, has_saved: &mut bool) {
         let Some(words) = split_args(line.as_bytes()) else {
             let diagnostic =
@@ -177,8 +178,8 @@ impl ConfReader<'_, '_> {
 
     /// Records an ignored directive, skipping duplicates.
     fn ignore(&mut self, directive: &str, span: &ByteSpan) {
-        // Any word could be a module's directive, so naming it could leak the contents of an
-        // arbitrary file.
+        // Do not name the directive if the file is outside the scenario's directory. Any word is
+        // accepted as a module directive, so the note could leak the contents of an arbitrary file.
         let entry = match self.imports.is_outside(span) {
             true => format!("some lines of {}", self.source.piece(span.start).name),
             false => directive.to_owned(),
@@ -188,8 +189,8 @@ impl ConfReader<'_, '_> {
         }
     }
 
-    /// Returns true after a cycle or a read limit, since every further `include` would repeat the
-    /// error.
+    /// Returns true once a cycle has been found or a read limit has been reached. Any further
+    /// `include` would only repeat the error.
     fn stops_including(&self) -> bool {
         self.has_cycle || self.imports.is_exhausted()
     }

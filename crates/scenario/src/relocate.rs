@@ -25,8 +25,8 @@ struct TomlItem {
     span: ByteSpan,
 }
 
-/// Remaps the diagnostics to the original file, its overrides and imports, or a command-line
-/// option.
+/// Remaps each diagnostic so that it points to its origin: the original file, an override, an
+/// imported file or a command-line option.
 pub fn relocate(
     generated: &Rejected,
     name: &str,
@@ -35,7 +35,8 @@ pub fn relocate(
     options: &[OptionOrigin],
 ) -> Rejected {
     let mut source = Source::new(name, text::decode(bytes).0);
-    // These overrides have already been parsed to generate the text, so errors cannot occur.
+    // These overrides were already parsed when the text was generated, so parsing them again cannot
+    // fail.
     let pairs: Vec<_> =
         overrides.iter().flat_map(|pair| tree::parse_override(&mut source, pair)).collect();
     let toml = source.file().toml.clone();

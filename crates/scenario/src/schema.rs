@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::file::ScenarioFile;
 
-/// Cached because fuzzing loads thousands of scenarios per second.
+/// The schema is cached because the fuzzer loads thousands of scenarios per second.
 pub(super) static SCHEMA: LazyLock<Value> =
     LazyLock::new(|| schemars::schema_for!(ScenarioFile).into());
 

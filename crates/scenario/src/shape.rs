@@ -1,8 +1,8 @@
 //! Checks the keys and types of a file against its JSON Schema. Invalid entries are reported and
 //! removed, so that the rest of the file can still be validated.
 //!
-//! Editors use the same schema (`sim schema`), so the two cannot disagree. Only the schema keywords
-//! that our types generate are supported.
+//! Editors use the same schema (`sim schema`), so they always agree with the loader. Only the JSON
+//! Schema keywords that are generated from our types are supported.
 
 use serde_json::Value as Json;
 use toml::de::{DeArray, DeValue};
@@ -17,8 +17,8 @@ use sim_node::config;
 /// The keys that define the nodes and the script.
 const STRUCTURE: [&str; 3] = ["cluster", "node", "script"];
 
-/// Checks a whole file and returns its errors. Missing top-level keys are reported at `end`, and
-/// `description` names the file in messages.
+/// Checks a whole file and returns its errors. Missing top-level keys are reported at `end`.
+/// `description` is the name used for the file in error messages.
 pub(super) fn check(
     table: &mut TreeTable<'_>,
     schema: &Json,

@@ -1,8 +1,8 @@
 //! The source text of a scenario, and the mapping from byte offsets to locations.
 //!
-//! The file, its imports and command-line overrides (`--set network.latency=5ms`) share one space
-//! of byte offsets. A span alone therefore identifies what to underline, wherever the text came
-//! from.
+//! The file, its imports and any command-line overrides (`--set network.latency=5ms`) share a
+//! single range of byte offsets. A span is therefore enough to identify the text to underline,
+//! wherever that text came from.
 
 use std::ops::Range;
 
@@ -54,7 +54,7 @@ impl Source {
         start
     }
 
-    /// Overwrites the piece at `offset` with spaces. Offsets and line numbers stay valid.
+    /// Overwrites the part that contains `offset` with spaces. Offsets and line numbers stay valid.
     pub(super) fn blank(&mut self, offset: usize) {
         let Some(piece) = self.pieces.iter_mut().rfind(|piece| piece.start <= offset) else {
             return;
@@ -70,27 +70,28 @@ impl Source {
         &self.pieces[0]
     }
 
-    /// Appends a piece of another source and returns its new starting offset.
+    /// Appends a part of another source and returns its new starting offset.
     pub fn adopt(&mut self, piece: &SourcePart) -> usize {
         let start = self.end();
         self.pieces.push(SourcePart { start, ..piece.clone() });
         start
     }
 
-    /// Returns the offset for the next piece, leaving a one-byte gap so that pieces never touch.
+    /// Returns the starting offset for the next part. Parts are separated by a one-byte gap, so
+    /// that the end of one part is never the start of the next.
     #[must_use]
     pub fn end(&self) -> usize {
         self.pieces.last().map_or(0, |last| last.start + last.text.len() + 1)
     }
 
-    /// Returns the piece that contains `offset`.
+    /// Returns the part that contains `offset`.
     #[must_use]
     pub fn piece(&self, offset: usize) -> &SourcePart {
         let after = self.pieces.partition_point(|piece| piece.start <= offset);
         &self.pieces[after.saturating_sub(1)]
     }
 
-    /// Returns the normalised text of `range`, or an empty string if it spans several pieces.
+    /// Returns the normalised text of `range`, or an empty string if the range spans several parts.
     #[must_use]
     pub fn text(&self, range: &ByteSpan) -> &str {
         let piece = self.piece(range.start);

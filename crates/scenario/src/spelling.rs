@@ -81,8 +81,8 @@ fn string(text: &str, quote: char) -> usize {
     at
 }
 
-/// Rewrites a string in typographic quotes as a TOML string. Returns the number of bytes to copy
-/// unchanged, which is 0 on success.
+/// Rewrites a string in typographic quotes as a TOML string. Returns 0 on success. Otherwise,
+/// returns the number of bytes that the caller should copy unchanged.
 fn quoted(text: &str, quotes: &[char], typed: &mut String) -> usize {
     let opening = text.chars().next().map_or(0, char::len_utf8);
     let line = text.lines().next().unwrap_or_default();
@@ -93,7 +93,8 @@ fn quoted(text: &str, quotes: &[char], typed: &mut String) -> usize {
     let Some((end, closing)) = line.char_indices().skip(1).find(closes) else { return opening };
     let inner = &line[opening..end];
     let Some(quote) = plain_quote(quotes, inner) else { return opening };
-    // Typographic quotes are several bytes long, so pad outside the ASCII quotes.
+    // Typographic quotes are several bytes long. Add spaces outside the ASCII quotes to preserve
+    // the byte offsets.
     typed.extend(std::iter::repeat_n(' ', opening - 1));
     typed.extend([quote]);
     typed.push_str(inner);
@@ -102,8 +103,9 @@ fn quoted(text: &str, quotes: &[char], typed: &mut String) -> usize {
     0
 }
 
-/// Chooses an ASCII quote that can enclose `inner`, preferring the one that `quotes` resemble. The
-/// other kind is only usable if `inner` has no backslash, since only double quotes support escapes.
+/// Chooses an ASCII quote character that can enclose `inner`, preferring the kind (single or
+/// double) that matches `quotes`. The other kind can only be used if `inner` has no backslash,
+/// since only double quotes support escapes.
 pub(super) fn plain_quote(quotes: &[char], inner: &str) -> Option<char> {
     let (like, other) = if quotes == SINGLE_QUOTES { ('\'', '"') } else { ('"', '\'') };
     let fits = |quote: &char| !inner.contains(*quote) && (*quote == like || !inner.contains('\\'));

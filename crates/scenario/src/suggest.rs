@@ -21,8 +21,8 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     near.sort_by_key(|&(distance, _)| distance);
     let is_numeric = word.starts_with(|c: char| c.is_ascii_digit());
     match near[..] {
-        // A tie between numbers, such as 7003 with 7000 and 7001, suggests a different port rather
-        // than a typo.
+        // If a number is equally close to several candidates, as 7003 is to 7000 and 7001, it is
+        // probably a different port rather than a typo.
         [(best, _), (next, _), ..] if is_numeric && best == next => None,
         _ => near.first().map(|&(_, candidate)| candidate),
     }
@@ -73,7 +73,7 @@ pub fn hint<'a>(
     word: &str,
     candidates: impl IntoIterator<Item = &'a str> + Clone,
 ) -> Option<String> {
-    /// Longer lists are too long to be useful.
+    /// The maximum number of candidates to list in a hint.
     const LISTED_MAX: usize = 48;
     if let Some(near) = nearest(word, candidates.clone()) {
         return Some(format!("did you mean `{near}`?"));

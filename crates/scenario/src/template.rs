@@ -102,8 +102,8 @@ pub fn pieces(text: &str) -> Vec<TemplatePiece<'_>> {
     pieces
 }
 
-/// Returns the text between `opening` at the start of `text` and `closing`, provided that it
-/// contains no braces.
+/// If `text` starts with `opening`, returns the text between `opening` and `closing`. Returns
+/// `None` if that text contains a brace.
 fn inside<'t>(text: &'t str, opening: &str, closing: &str) -> Option<&'t str> {
     let inner = text.strip_prefix(opening)?;
     let end = inner.find(['{', '}'])?;

@@ -3,8 +3,8 @@
 
 use crate::diagnostic::Diagnostic;
 
-/// The characters for bytes 0x80 to 0x9f in Windows-1252. All other bytes equal their Unicode code
-/// points.
+/// The characters for bytes 0x80 to 0x9f in Windows-1252. Every other byte maps to the Unicode code
+/// point with the same value.
 const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
 
 /// Decodes a file, and also returns an error if its encoding is invalid. Lines in the result end
@@ -87,8 +87,8 @@ fn windows_1252(byte: u8) -> char {
     special.unwrap_or(char::from(byte))
 }
 
-/// Converts lone carriage returns, the line ending of classic Mac OS, to newlines. They are
-/// otherwise invalid in TOML.
+/// Converts lone carriage returns, the line ending of classic Mac OS, to newlines. A lone carriage
+/// return is invalid in TOML.
 fn with_newlines(text: String) -> String {
     if !text.contains('\r') {
         return text;

@@ -36,8 +36,8 @@ pub(super) fn parse(text: &str) -> (TreeTable<'_>, Vec<Diagnostic>) {
     (table.into_inner(), diagnostics)
 }
 
-/// Returns true if the rest of the file keeps its structure despite a syntax error: a missing comma, or a value without
-/// quotes. After an unclosed string or bracket, any further error would be a guess.
+/// Returns true if the rest of the file can still be parsed reliably after this syntax error. This
+/// is the case for a missing comma or an unquoted value, but not for an unclosed string or bracket.
 pub(super) fn is_recoverable(text: &str, error: &Diagnostic) -> bool {
     let (before, after) = text.split_at_checked(error.span.start).unwrap_or((text, ""));
     let before = before.rsplit('\n').next().unwrap_or_default();
@@ -48,7 +48,8 @@ pub(super) fn is_recoverable(text: &str, error: &Diagnostic) -> bool {
         || error.message.contains("missing comma between array") && before.trim().is_empty()
 }
 
-/// Adds an empty script if the schema check has reported or removed it, so that the other tables are still checked.
+/// Adds an empty script if `[script]` is missing or was removed by the schema check, so that the
+/// other tables can still be checked.
 pub(super) fn ensure_script(table: &mut TreeTable<'_>) {
     if table.get("script").is_none() {
         let (empty, _) = DeTable::parse_recoverable("script.steps = []");

@@ -179,7 +179,8 @@ pub fn drift(text: &str) -> Result<i32, InvalidValue> {
     }
 }
 
-/// Parses a percentage with at most one decimal place into per mille, so that `10%` is 100.
+/// Parses a percentage with at most one decimal place, and returns it in parts per thousand. For
+/// example, `10%` becomes 100.
 ///
 /// # Errors
 /// Fails if the percentage is malformed or exceeds 100%.
@@ -195,7 +196,7 @@ pub fn per_mille(text: &str) -> Result<u16, InvalidValue> {
     }
 }
 
-/// Parses an integer in the range `least..=most`.
+/// Parses an integer in the range `min..=max`.
 ///
 /// # Errors
 /// Fails if the text is not an integer or is out of range.
@@ -208,8 +209,8 @@ pub fn count(text: &str, min: u64, max: u64) -> Result<u64, InvalidValue> {
     }
 }
 
-/// Parses a point in time: an offset from the start (`+90s`), a date, or a time of day, which means
-/// its next occurrence. Times are in UTC.
+/// Parses a point in time, given as an offset from the start (`+90s`), a date, or a time of day. A
+/// time of day refers to its next occurrence. All times are in UTC.
 ///
 /// # Errors
 /// Fails if the time is invalid or is before `start`.

@@ -195,7 +195,8 @@ impl<'a> Cursor<'a> {
 /// Returns the error for a word that is not one of `choices`.
 pub fn unknown<T>(word: &Word, what: &str, choices: &[(&str, T)]) -> Diagnostic {
     let names: Vec<&str> = choices.iter().map(|(name, _)| *name).collect();
-    // Do not repeat choices that the label already lists, unless one of them is a likely match.
+    // Omit the hint if the label already lists all choices, unless the word looks like a typo of
+    // one of them.
     let is_redundant = names.iter().all(|name| what.contains(&format!("`{name}")))
         && suggest::nearest(&word.text, names.iter().copied()).is_none();
     Diagnostic::new(

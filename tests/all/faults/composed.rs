@@ -1,4 +1,5 @@
-//! Tests that overlapping faults all take effect, and that ending one leaves the others in place.
+//! Tests that overlapping faults all take effect, and that ending one fault leaves the others in
+//! place.
 
 use redis_cluster_sim::runner::record::Ending;
 

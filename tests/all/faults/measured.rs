@@ -68,7 +68,7 @@ fn restarted_master_with_slots_is_ok_after_2s_6_6() {
     }
 }
 
-/// A period after a heal during which a node returned to `cluster_state:fail`.
+/// A period during which a node went back to `cluster_state:fail` after a partition had healed.
 #[derive(Debug)]
 struct Flip {
     /// True if this is the node that was partitioned.
@@ -112,9 +112,9 @@ fn flips_after_a_heal(network: &str, seed: u64, node: &str, after_heal: &[&str])
     flips
 }
 
-/// Compares the flips with 72 flips observed in 24 real heals. The real ones began 7.5 to 9.4 s
-/// after the heal, when TCP retransmitted, and lasted 39 to 1,350 ms, until the next packet from a
-/// master.
+/// Compares the simulated `Flip`s with the 72 that were observed after healing 24 real partitions.
+/// The real flips began 7.5 to 9.4 s after the heal, when TCP retransmitted the stale packets. They
+/// ended 39 to 1,350 ms later, when the next packet from a master arrived.
 #[track_caller]
 fn assert_like_real(flips: &[Flip]) {
     assert!(flips.iter().all(|flip| (5_000..10_000).contains(&flip.after_ms)), "{flips:?}");
@@ -126,9 +126,9 @@ fn assert_like_real(flips: &[Flip]) {
     assert!(lasted.iter().all(|lasted| *lasted < 4_500), "{lasted:?}");
 }
 
-/// Packets sent to a partitioned master arrive late and still describe its promoted replica as a
-/// replica. The old master then sees no owner for its former slots until the next packet from the
-/// new master. This happened in all 12 real heals, and no other node changed state.
+/// Packets sent to a partitioned master arrive late, and still describe the newly promoted node as
+/// a replica. The old master then sees no owner for its former slots until the next packet from the
+/// new master arrives. This happened in all 12 real runs, and no other node changed state.
 #[test]
 fn stale_packets_take_only_the_healed_master_down_again_3_9_2() {
     let is_replica = ["wait until 7000 info role = slave within 5s"];
@@ -147,9 +147,9 @@ fn stale_packets_take_only_the_healed_master_down_again_3_9_2() {
     assert_like_real(&all);
 }
 
-/// A partitioned replica is promoted soon after the heal, and then its delayed packets arrive. They
-/// describe it as a replica, so its peers unassign its slots until they receive a newer packet.
-/// This happened on all five peers in all 12 real heals.
+/// A partitioned replica is promoted soon after the partition heals, and then its delayed packets
+/// arrive. These packets still describe the node as a replica, so its peers unassign its slots
+/// until they receive a newer packet. This happened on all five peers in all 12 real runs.
 #[test]
 fn stale_packets_from_a_new_master_take_its_peers_down_again_3_9_2() {
     let promoted = [
@@ -158,8 +158,8 @@ fn stale_packets_from_a_new_master_take_its_peers_down_again_3_9_2() {
         "wait until 7003 info role = master within 5s",
     ];
     let mut all = Vec::new();
-    // Ignore the brief flips during the failover itself, which occur when a node learns of the
-    // demotion before the promotion. They appeared in 4 of 180 real manual failovers.
+    // Ignore the brief state changes during the failover itself, which occur when a node learns of
+    // the demotion before the promotion. Such changes were seen in 4 of 180 real manual failovers.
     let stale = |network: &str, seed: u64| {
         let mut flips = flips_after_a_heal(network, seed, "7003", &promoted);
         flips.retain(|flip| flip.after_ms > 3_000 || flip.lasted_ms > 100);
@@ -209,7 +209,7 @@ fn loser_of_a_tied_election_retries_after_4_timeouts_8_2() {
         };
         let tied: Vec<_> = (0..3).filter(|&at| is_tied(at)).map(|at| &all[at]).collect();
         ties += usize::from(!tied.is_empty());
-        // A replica that has lost the election starts another one.
+        // A replica that loses the election starts a second election.
         let losers = tied.into_iter().filter(|one| one.len() > 1);
         waits.extend(losers.map(|one| one[1].0 - one[0].0));
     }

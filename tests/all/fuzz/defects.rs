@@ -1,5 +1,5 @@
-//! Tests that the fuzzer finds each injected defect within the number of test cases that the manual
-//! states.
+//! Tests that the fuzzer finds each injected defect within the number of test cases stated in the
+//! manual.
 
 use redis_cluster_sim::fuzz::campaign::{Campaign, ShrinkCache};
 use redis_cluster_sim::fuzz::known::Weakness;

@@ -92,8 +92,8 @@ fn generated_settings_differ_from_the_defaults() {
         let plans = drawn(version);
         assert!(plans.contains(&format!("repl-diskless-sync = {other}")), "{version}");
         assert!(!plans.contains("appendonly"), "{version}");
-        // An upgrade test case may start on an older version with a different default, so skip
-        // those.
+        // A test case with an upgrade may start on an older version that has a different default,
+        // so skip those test cases.
         let version = format!("version = \"{version}\"");
         let is_own = |plan: &&str| plan.contains(&version);
         let own: Vec<&str> = plans.split("title = ").filter(is_own).collect();

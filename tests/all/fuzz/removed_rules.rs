@@ -11,7 +11,8 @@ use redis_cluster_sim::rng::Seed;
 const PLANS: u64 = 2_000;
 const BATCH_SIZE: u64 = 250;
 
-/// Rules that are tested in a version other than Valkey 9.1, where later rules mask their absence.
+/// Rules that must be tested on a version other than Valkey 9.1, because Valkey 9.1 has later rules
+/// that hide the effect of removing them.
 const VERSION_OVERRIDES: [(&str, &str); 6] = [
     ("epochs-are-told", "redis-8.10"),
     ("followers-tell-all", "redis-8.10"),

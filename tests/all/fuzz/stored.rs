@@ -1,4 +1,5 @@
-//! Campaign directories in format 1, which identifies violations by message, still resume and merge.
+//! Tests that campaign directories in format 1 can still be resumed and merged. That format
+//! identifies violations by their message.
 //!
 //! The fixtures were written by a build without violation IDs, using
 //! `sim fuzz --seeds 0..11 --shard N/2 --out shardN`. They must not be regenerated.
@@ -11,7 +12,7 @@ use serde_json::Value;
 
 use crate::common;
 
-/// The findings of shard 0 in report order, which are also the findings of both shards together.
+/// The findings of shard 0, in report order. Merging both shards yields the same findings.
 const FINDINGS: [&str; 6] = [
     "elected-by-majority: elected-with-stale-master-set",
     "owned-slots-stay-assigned: unassigned-before-new-claim",

@@ -15,8 +15,8 @@ struct Recording {
     version: &'static str,
     /// The port of the first server. The others use consecutive ports.
     first_port: u16,
-    /// A seed for which the simulated redis-cli, which assigns replicas at random, picks the same
-    /// masters as in the recording.
+    /// A seed that makes the simulated redis-cli assign replicas to the same masters as in the
+    /// recording. The assignment is random.
     seed: u64,
 }
 
@@ -34,8 +34,8 @@ enum Subject {
     Child,
     /// A role or shard change announced by the given peer.
     PeerUpdate(char),
-    /// The given peer is reachable again. This is triggered by its PONG, whereas its role changes
-    /// arrive in its PINGs.
+    /// The given peer is reachable again. This line is triggered by a PONG from the peer, whereas
+    /// role changes are announced in PINGs.
     PeerRecovered(char),
 }
 
@@ -70,8 +70,8 @@ const IGNORED: [&str; 8] = [
     "monotonic clock",
     "WARNING Memory overcommit",
     "Missing implement of connection type",
-    // A node may or may not log PFAIL, or a failure report, before it receives FAIL. It depends on
-    // which peers were pinged.
+    // Depending on which peers were pinged, a node may or may not log PFAIL or a failure report
+    // before it receives FAIL.
     "possibly failing.",
     " as not reachable.",
     " is back online.",
@@ -81,7 +81,7 @@ const IGNORED: [&str; 8] = [
     "diverges from existing primary shard id",
 ];
 
-/// Prefixes of the numbers that vary between sessions.
+/// The strings that precede numbers that vary between sessions.
 const NUMBER_PREFIXES: [&str; 15] = [
     // Properties of the build and the host.
     "commit=",

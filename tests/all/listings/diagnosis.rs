@@ -320,8 +320,8 @@ fn nodes_that_redis_cli_could_not_reach_have_to_start_again() {
         report.contains("10.0.0.1:6380 is down, which leaves 10.0.0.3:6379 without a replica"),
         "{report}"
     );
-    // The master appears only in its replica's entry, so it is unclear which unreachable address is
-    // the missing replica.
+    // The master only appears in its replica's entry, so it is unclear which of the two unreachable
+    // addresses belongs to the missing replica.
     let text = check_without(&["10.0.0.3:6379", "10.0.0.3:6380"]);
     let findings = diagnosis(&[&text]).findings();
     let bare = findings.iter().find(|it| matches!(it.trouble, Problem::NoReplica(_))).unwrap();
@@ -410,8 +410,8 @@ fn cluster_slots_does_not_show_which_nodes_are_down() {
     let report = printed(&slots, &slots.findings());
     assert!(report.starts_with("CLUSTER SLOTS does not show which nodes are down"), "{report}");
     assert!(!report.contains("Healthy"), "{report}");
-    // Remove the replica of the second master. CLUSTER SLOTS omits failed replicas, so it may just
-    // be down.
+    // Remove the replica of the second master. CLUSTER SLOTS omits failed replicas, so the replica
+    // may still exist and merely be down.
     let replica = format!(",[\"10.0.0.3\",6380,\"{}\",[]]", "b".repeat(40));
     assert!(text.contains(&replica));
     let (_, way, report) = only_finding(&text.replace(&replica, ""));

@@ -1,9 +1,10 @@
 //! Runs the simulated `redis-cli` and the real one against the same real servers, and compares
 //! their output.
 //!
-//! `REAL_REDIS_DIR` must name the directory that contains `redis-server` and `redis-cli`, or the
-//! tests do nothing. The order of a real server's listing changes when nodes join or leave, so most
-//! tests reuse one cluster and reset it to the same state before each run.
+//! `REAL_REDIS_DIR` must be set to the directory that contains `redis-server` and `redis-cli`.
+//! Otherwise, the tests are skipped. The order of a real server's CLUSTER NODES output changes when
+//! nodes join or leave, so most tests reuse one cluster and reset it to the same state before each
+//! run.
 
 mod client;
 mod fixing;
@@ -37,13 +38,15 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    /// Compares a command that does not modify the cluster.
+    /// Runs a command that does not modify the cluster with both implementations, and compares the
+    /// results.
     fn same(&self, words: &[&str]) -> CliOutput {
         self.same_after(|| {}, words, &[])
     }
 
-    /// Compares a command, calling `prepare` before each run and passing `input` on stdin. Gossip
-    /// can change the state between runs, so a mismatch is retried twice.
+    /// Runs a command with both implementations and compares the results. `prepare` is called
+    /// before each run, and `input` is passed on stdin. Gossip can change the cluster state between
+    /// runs, so the comparison is retried twice on a mismatch.
     fn same_after(&self, prepare: impl Fn(), words: &[&str], input: &[&str]) -> CliOutput {
         let run = || {
             prepare();
@@ -61,7 +64,8 @@ impl Comparison<'_> {
         ours
     }
 
-    /// Compares a command, ignoring node IDs and the order of nodes.
+    /// Runs a command with both implementations and compares the results, ignoring node IDs and the
+    /// order of nodes.
     fn same_ignoring_order_and_ids(&self, prepare: impl Fn(), words: &[&str]) -> CliOutput {
         prepare();
         let real = comparable(self.binaries.run_cli(words, &[]));

@@ -1,5 +1,5 @@
-//! Stops a real master briefly and checks the prediction of `sim whatif`: only that master's slots
-//! become unavailable.
+//! Stops a real master briefly, and checks that only that master's slots become unavailable, as
+//! `sim whatif` predicts.
 #![allow(clippy::disallowed_methods)] // Real servers need the wall clock.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +16,8 @@ use crate::support::real::{Binaries, Servers};
 use redis_cluster_sim::real::client::RespClient;
 
 const NODES: usize = 6;
-/// Longer than any stop in these tests, so that no automatic failover happens.
+/// A node timeout that is longer than any downtime in these tests, so that no automatic failover
+/// happens.
 const NODE_TIMEOUT: &str = "15000";
 /// One key per master, in the order in which `redis-cli --cluster create` assigns slots.
 const KEYS: [&str; 3] = ["b", "c", "a"];

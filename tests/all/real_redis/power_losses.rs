@@ -1,5 +1,5 @@
-//! Reproduces on real servers the weaknesses in `scenarios/found` that need a power loss, which
-//! `sim verify` cannot inject.
+//! Uses real servers to reproduce the weaknesses in `scenarios/found` that require a power loss.
+//! `sim verify` cannot inject a power loss.
 //!
 //! Each test is named after its scenario, and recreates the state after the power loss by other
 //! means.
@@ -14,8 +14,8 @@ use redis_cluster_sim::resp::Reply;
 
 use crate::support::real::{Binaries, Servers};
 
-/// A real cluster whose nodes are numbered by ascending ID: the masters first, then the first
-/// replica of each, and so on.
+/// A real cluster whose nodes are numbered in ascending order of node ID. The masters come first,
+/// followed by the first replica of each master, and so on.
 struct Cluster {
     servers: Servers,
     /// Maps a node number to its index in `servers`.

@@ -33,7 +33,8 @@ fn resharding_prints_the_same_9() {
     let words = ["--cluster", "reshard", &first, "--cluster-from", &a, "--cluster-to", &b];
     let move_one = [&words[..], &["--cluster-slots", "1", "--cluster-yes"]].concat();
 
-    // 23 keys take three batches by default, and twelve with a pipeline of two.
+    // Migrating 23 keys takes three batches by default, and twelve batches with a pipeline size of
+    // two.
     let ran = comparison.same_after(|| fill_slot_0(&servers, 23), &move_one, &[]);
     assert!(ran.stdout.ends_with(&format!("{}\n", ".".repeat(23))));
     let batches_of_two = [&move_one[..], &["--cluster-pipeline", "2"]].concat();

@@ -2,11 +2,11 @@
 
 use std::fmt::Write;
 
-/// The name of each workload and its writes per second per master.
+/// The name of each workload, and the number of writes per second that it sends to each master.
 const WORKLOADS: [(&str, u32); 2] = [("calm", 200), ("rush", 1_000)];
 
 /// The fsync latency of an in-memory file system. `ON_DISK` models the disk used for the recording,
-/// where 1,000 fsyncs had a median of 4.5 ms and a 90th percentile of 19 ms.
+/// where the latency of 1,000 fsyncs had a median of 4.5 ms and a 90th percentile of 19 ms.
 const IN_MEMORY: &str = "0s";
 pub(crate) const ON_DISK: &str = "about 5ms";
 
@@ -38,7 +38,7 @@ pub(crate) fn on_one_host(name: &str, fault: &'static str, steps: &[&str]) -> Ca
 
 /// Builds a case that partitions five masters with one replica each for 1.5 to 60 s.
 pub(crate) fn partition(shape: &str) -> Case {
-    // Each duration in milliseconds, and how often it was recorded.
+    // Pairs of a duration in milliseconds and the number of recorded runs with that duration.
     let lengths = [(1_500, 4), (3_000, 6), (6_000, 6), (15_000, 6), (60_000, 4)];
     let variant = |length| {
         let mut steps: Vec<String> = cut(shape).iter().map(|&step| step.to_owned()).collect();
@@ -70,8 +70,9 @@ impl Case {
         self.masters * (1 + self.replicas)
     }
 
-    /// Builds the scenario for one run. It starts the nodes one by one, joins them with redis-cli,
-    /// and waits for their ping timers to spread out before injecting the fault.
+    /// Builds the scenario for one run. The scenario starts the nodes one by one and joins them
+    /// with redis-cli. It then waits for their ping timers to drift apart before injecting the
+    /// fault.
     pub(crate) fn scenario(&self, run: usize) -> String {
         let nodes = self.nodes();
         let ip = |node: usize| {

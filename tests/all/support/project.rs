@@ -42,7 +42,8 @@ impl Project {
         self.path(name).exists()
     }
 
-    /// Returns the command `sim ARGS` in this directory, with the environment of a developer's machine.
+    /// Builds the command `sim ARGS` to run in this directory. CI-related environment variables are
+    /// removed.
     pub fn command(&self, args: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
         command.args(args.split_whitespace()).current_dir(self.0.path()).stdin(Stdio::null());
@@ -66,7 +67,7 @@ impl Finished {
         }
     }
 
-    /// Asserts the exit code, and that stdout or stderr contains each text.
+    /// Asserts that the exit code is `code`, and that each of `texts` appears in stdout or stderr.
     #[track_caller]
     pub fn assert(&self, code: i32, texts: &[&str]) -> &Finished {
         let all = format!("{}{}", self.stdout, self.stderr);

@@ -52,7 +52,8 @@ impl Served {
         self.control.call(&["SIM", line])
     }
 
-    /// Starts a step on a new connection, and returns that connection once the step has run for a virtual second.
+    /// Starts a step on a new connection. Returns the connection once the step has been running for
+    /// one second of virtual time.
     pub fn start_step(&mut self, line: &str) -> Client {
         let seconds =
             |reply: Reply| reply.text().unwrap().trim_end_matches('s').parse::<f64>().unwrap();

@@ -113,8 +113,8 @@ impl TerminalCluster {
         replies
     }
 
-    /// Loads the keys of `toy` into the nodes, even into slots that they do not own. `current`
-    /// describes the current slot assignment.
+    /// Loads the keys of `toy` into the nodes, including keys in slots that a node does not own.
+    /// `current` describes the current slot assignment.
     fn fill(&mut self, current: &ToyCluster, toy: &ToyCluster) {
         for (number, node) in toy.nodes.iter().enumerate() {
             // A replica gets its keys from its master.
@@ -230,8 +230,9 @@ pub fn seed_for_order(toy: &ToyCluster) -> u64 {
     (1..=tries).find(has_order).unwrap_or(1)
 }
 
-/// Returns a copy of `toy` with every slot assigned and stable, if the nodes have to start that way
-/// (for example, to accept keys for an uncovered slot).
+/// Returns a copy of `toy` in which every slot is assigned and stable, or `None` if no such copy is
+/// needed. The nodes have to start in that state if, for example, keys must be written to an
+/// uncovered slot.
 fn healed(toy: &ToyCluster) -> Option<ToyCluster> {
     let covered: SlotSet = toy.nodes.iter().flat_map(|node| node.slots.iter()).collect();
     let has_keys = toy.nodes.iter().any(|node| node.keys.slots().next().is_some());

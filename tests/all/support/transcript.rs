@@ -153,8 +153,9 @@ impl Transcript {
         order
     }
 
-    /// Opens the slots that the output warns about. The peer is the node with the opposite state
-    /// for that slot, falling back to the slot owner and then to any other node.
+    /// Sets the slots that the output warns about to migrating or importing. The peer for each slot
+    /// is the node that has the slot in the opposite state. If there is no such node, the slot
+    /// owner or any other node is used.
     pub fn open_slots(&self, toy: &mut ToyCluster) {
         for line in strip_colours(&self.output) {
             let Some(rest) = line.strip_prefix("[WARNING] Node ") else { continue };
@@ -172,8 +173,8 @@ impl Transcript {
                 let other = others().find(opposite).or_else(|| others().find(owner));
                 let other = other.or_else(|| others().next()).unwrap().id.clone();
                 toy.nodes[me].open.insert(slot, (arrow, other.clone()));
-                // The peer may have been paired with a third node earlier, so point it back at this
-                // one.
+                // The peer may have been paired with a third node earlier, so pair it with this
+                // node instead.
                 let own_id = toy.nodes[me].id.clone();
                 if let Some(node) = toy.nodes.iter_mut().find(|node| node.id == other)
                     && let Some((_, towards)) = node.open.get_mut(&slot)
@@ -184,8 +185,8 @@ impl Transcript {
         }
     }
 
-    /// Builds the empty servers for a recording of `create`. The final check gives the node order,
-    /// and the number of progress dots gives the time that the join takes.
+    /// Builds the empty servers for a recording of `create`. The node order is taken from the final
+    /// cluster check, and the time needed to join is taken from the number of progress dots.
     pub fn empty_nodes(&self) -> ToyCluster {
         let mut listed: Vec<Vec<ToyNode>> = vec![Vec::new()];
         for line in strip_colours(&self.output) {

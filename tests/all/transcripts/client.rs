@@ -214,7 +214,7 @@ fn a_lost_connection_is_noticed_at_the_next_command_18_5() {
     replay_with_kill("cli-interactive-server-restarted", true);
 }
 
-/// The server is killed while the client is blocked. The layout assigns the key to that server to
+/// The server is killed while the client is blocked. The key's slot is assigned to that server to
 /// avoid a redirection.
 #[test]
 fn connection_lost_during_a_command_exits_18_5() {

@@ -71,7 +71,7 @@ fn with_empty_master(toy: &mut ToyCluster) {
 #[test]
 fn replica_of_a_removed_master_is_reassigned_7() {
     same_output("delnode-empty-master-with-replica", "backup-ok", with_empty_master);
-    // redis-cli picks the first master with the fewest replicas, even if that is the one being
+    // redis-cli picks the first master with the fewest replicas, even if that master is being
     // removed.
     same_output("delnode-err-replica-reassigned-to-deleted-node", "backup-ok", |toy| {
         with_empty_master(toy);

@@ -48,8 +48,8 @@ fn six_digit_slot_count_is_truncated_2_9() {
     as_described(&["reshard-interactive-six-digit-slot-count-truncated"]);
 }
 
-/// If all answers arrive in a single read, the first prompt consumes them, and the real redis-cli
-/// then repeats the next prompt forever.
+/// If all answers arrive in a single read, the first prompt consumes all of them. The real
+/// redis-cli then repeats the next prompt forever.
 #[test]
 fn piped_answers_are_lost_2_9() {
     let transcript = Transcript::read("reshard-proceed-no");
@@ -82,7 +82,8 @@ fn refusals_9() {
     );
 }
 
-/// Creates the same keys in slot 0 on the first two servers, with the values `source_value` and `target_value`.
+/// Creates the same keys in slot 0 on the first two servers, with the values `source_value` and
+/// `target_value` respectively.
 fn collide(toy: &mut ToyCluster, source_value: &str, target_value: &str, keys: &[&str]) {
     for (port, value) in [(21711, source_value), (21712, target_value)] {
         for key in keys {

@@ -233,8 +233,8 @@ fn normalise(title: &str, text: &str, ports: &Ports) -> Vec<String> {
 /// Counters for message types that depend on which node detects an event first.
 const RACY_COUNTERS: [&str; 3] = ["_messages_fail_", "_messages_update_", "_messages_auth-"];
 
-/// Commands whose replies contain timestamps and offsets on separate lines. They also omit replicas
-/// with an offset of 0.
+/// Commands whose replies contain timestamps and offsets on separate lines. These replies also omit
+/// replicas with an offset of 0.
 const TIMES: [&str; 5] =
     ["cluster slots", "cluster links", "cluster shards", "cluster migration", "getslotmigrations"];
 
@@ -251,7 +251,7 @@ const TRANSIENT_STATES: [&str; 9] = [
     "takeover",
 ];
 
-/// Prefixes of numbers that depend on timing.
+/// The strings that precede numbers that depend on timing.
 const VOLATILE_PREFIXES: [&str; 5] = [
     ",lag=",
     "master_repl_offset:",

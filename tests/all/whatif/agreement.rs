@@ -143,7 +143,8 @@ fn compare(cluster: &RandomCluster, fault: &str) {
         }
         missed.push((shard, lasted));
     }
-    // If some shard had no outage, then every shard that had one must be reported as affected.
+    // If at least one shard stayed available, then every shard with an outage must be reported as
+    // affected.
     if missed.iter().any(|(_, lasted)| *lasted == Span::ZERO) {
         for (shard, lasted) in missed.into_iter().filter(|(_, lasted)| *lasted > Span::ZERO) {
             assert!(answer.hit.contains(&shard), "{lasted:?}, shard {shard}: {shown}");

@@ -57,8 +57,9 @@ fn one_of_three_masters_is_not_a_quorum() {
     );
 }
 
-/// With only half of the masters left, a replica needs TAKEOVER. The current epoch from the listing
-/// ensures that the other nodes accept its new config epoch.
+/// With only half of the masters left, a replica can only be promoted with TAKEOVER. Using the
+/// current epoch from the listing ensures that the other nodes accept the replica's new config
+/// epoch.
 #[test]
 fn a_takeover_is_advised_for_either_of_two_masters_8_5_1() {
     let two = "\

@@ -1,4 +1,4 @@
-//! The names of fields in CLUSTER INFO and INFO. An unquoted key cannot have one of these names.
+//! The names of the fields in CLUSTER INFO and INFO. A key with one of these names must be quoted.
 
 use std::sync::LazyLock;
 
@@ -43,7 +43,7 @@ pub(crate) fn is_counter(name: &str) -> bool {
 }
 
 /// Returns true if `name` is a CLUSTER INFO field without its `cluster_` prefix. `size` is excluded
-/// because it is a plausible key.
+/// because it is a plausible key name.
 pub(crate) fn is_short_counter(name: &str) -> bool {
     name.contains('_') && is_counter(&format!("cluster_{name}"))
 }
@@ -65,8 +65,8 @@ pub(crate) fn is_reserved(name: &str) -> bool {
         || is_info_field(&name)
 }
 
-/// Returns true for an INFO field that is also a plausible key name, such as `os`. These are still
-/// parsed as keys, for compatibility.
+/// Returns true if `name` is an INFO field that is also a plausible key name, such as `os`. For
+/// backwards compatibility, such names are parsed as keys.
 pub(super) fn is_likely_key(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     is_info_field(&name) && !name.contains('_') && name != "role"

@@ -11,7 +11,7 @@ use crate::located::Located;
 pub struct LessonTable {
     /// The introduction, shown before the script runs.
     pub begin: Located<String>,
-    /// The task for the learner after the question.
+    /// The task that the learner is given after answering the question.
     #[serde(rename = "do")]
     pub task: Option<Located<String>>,
     /// A hint about what to watch while the scenario runs.

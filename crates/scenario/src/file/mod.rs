@@ -43,7 +43,8 @@ pub struct ScenarioFile {
     pub limit: Option<Located<String>>,
     /// The memory limit for the data of all nodes combined, for example `4gb`. Default: `1536mb`.
     pub memory_budget: Option<Located<String>>,
-    /// A redis.conf for all nodes, as a file name or inline text. `config` takes precedence.
+    /// A redis.conf for all nodes, given as a file name or as inline text. Directives in `[config]`
+    /// take precedence.
     pub redis_conf: Option<Located<String>>,
     /// The commands that real clients sent during a `sim serve` session, one per line.
     pub recording: Option<Located<String>>,
@@ -54,11 +55,11 @@ pub struct ScenarioFile {
     pub network: Option<NetworkTable>,
     /// Disk settings.
     pub disk: Option<DiskTable>,
-    /// Settings of the machine that the nodes run on.
+    /// Settings for the machine that the nodes run on.
     pub host: Option<HostTable>,
     /// Timing of the simulated terminal session.
     pub session: Option<SessionTable>,
-    /// Defines a group of nodes. They come before any `[[node]]` entries.
+    /// Defines a group of nodes. These nodes are ordered before any `[[node]]` entries.
     pub cluster: Option<Located<ClusterTable>>,
     /// Defines individual nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -108,8 +109,9 @@ fn date<S: Serializer>(date: &Option<Located<String>>, to: S) -> Result<S::Ok, S
 pub struct NetworkTable {
     /// The one-way latency of a message: a duration, or a range such as `200us..1ms`.
     pub latency: Option<Located<String>>,
-    /// The latency of each TCP handshake segment, if it differs from `latency`. On a single host it
-    /// is `6us..14us`, because no process has to wake up.
+    /// The latency of each TCP handshake segment, if it differs from `latency`. Between processes
+    /// on the same host, a realistic value is `6us..14us`, because the kernel replies without
+    /// waking a process.
     pub handshake: Option<Located<String>>,
     /// The Linux kernel version, for example `5.15`, which determines when a SYN is retransmitted.
     /// Default: a recent kernel.
@@ -122,8 +124,8 @@ pub struct NetworkTable {
     /// Whether retransmissions back off exponentially. If false, they are sent every 200 ms.
     /// Default: true.
     pub back_off: Option<Located<bool>>,
-    /// Whether to model Nagle's algorithm and delayed ACKs, which hold back a small message on the
-    /// same host until the previous one is acknowledged. Default: true.
+    /// Whether to model Nagle's algorithm and delayed ACKs. Between nodes on the same host, they
+    /// delay a small message until the previous message has been acknowledged. Default: true.
     pub nagle: Option<Located<bool>>,
 }
 
@@ -149,11 +151,12 @@ pub struct DiskTable {
     pub sync_takes: Option<Located<String>>,
 }
 
-/// Settings of the machine that the nodes run on. Most only affect the server logs.
+/// Settings for the machine that the nodes run on. Most of them only affect the server logs.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct HostTable {
-    /// The open file limit, if it is low enough that the server raises it at startup.
+    /// The limit on open files. Set this to simulate a low limit, which the server raises at
+    /// startup.
     pub open_files: Option<Located<u32>>,
     /// The kernel's limit on the backlog of a listening socket. Default: 4096.
     pub somaxconn: Option<Located<u32>>,
@@ -197,9 +200,9 @@ pub struct ClusterTable {
     pub start: Option<Located<String>>,
     /// In a cold start, each node starts at a random time within this period. Default: `1s`.
     pub spread: Option<Located<String>>,
-    /// The zones to distribute the nodes across. Masters are assigned round-robin, and each replica
-    /// goes to the zone after that of the previous node, which separates a master from its
-    /// replicas.
+    /// The zones to distribute the nodes across. Masters are assigned to zones round-robin. A
+    /// master's replicas are placed in the zones that follow the master's zone, so that the shard
+    /// spans several zones.
     pub zones: Option<Located<Vec<Located<String>>>>,
     /// The server version of all nodes, for example `redis-8.10` or `valkey-9.1`. Default: `6.2.3`.
     pub version: Option<Located<String>>,
@@ -208,7 +211,8 @@ pub struct ClusterTable {
     pub rules: Option<Located<Vec<Located<String>>>>,
     /// Defects to inject into all nodes, for example `half-is-a-majority`. Default: none.
     pub defects: Option<Located<Vec<Located<String>>>>,
-    /// An existing cluster, instead of `masters`: the output of CLUSTER NODES, or the name of a file that contains it.
+    /// Describes an existing cluster, as an alternative to `masters`. The value is the output of
+    /// CLUSTER NODES, or the name of a file that contains this output.
     pub nodes: Option<Located<String>>,
     /// The hosts in each zone of the existing cluster, for example `a = ["10.0.0.1", "10.0.1.*"]`.
     pub zone_hosts: Option<Located<ZoneHosts>>,
@@ -234,9 +238,9 @@ pub struct NodeTable {
     pub ip: Option<Located<String>>,
     /// The node ID, as 40 lowercase hexadecimal digits. Default: random.
     pub id: Option<Located<String>>,
-    /// The process ID for the node's first start. Default: random.
+    /// The process ID to use when the node first starts. Default: random.
     pub pid: Option<Located<u32>>,
-    /// The process IDs for the node's successive starts.
+    /// The process IDs to use each time the node starts, in order.
     pub pids: Option<Located<Vec<Located<u32>>>>,
     /// redis.conf directives for this node only.
     #[serde(default, skip_serializing_if = "Directives::is_empty")]
@@ -300,8 +304,8 @@ pub struct WorkloadTable {
     pub wait: Option<Located<u32>>,
     /// The timeout of the WAIT command. Default: `100ms`.
     pub wait_limit: Option<Located<String>>,
-    /// Places the clients next to this node, on the same side of every partition. Default: outside
-    /// the cluster's network.
+    /// Places the clients next to this node, so that they are always on its side of a partition. By
+    /// default, the clients are outside the cluster's network.
     pub beside: Option<Located<String>>,
     /// Whether the workload is already running when the script starts. Default: false.
     pub started: Option<Located<bool>>,

@@ -9,10 +9,12 @@ use crate::located::Located;
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub struct TestTable {
-    /// Limits the snapshot to the commands and steps that contain one of these phrases, with their output:
-    /// `["cluster info", "cluster nodes"]`. By default the snapshot is the whole transcript.
+    /// Limits the snapshot to the commands and steps that contain one of these phrases, together
+    /// with their output. For example: `["cluster info", "cluster nodes"]`. By default, the
+    /// snapshot contains the whole transcript.
     pub only: Option<Located<Vec<Located<String>>>>,
-    /// The exit code that the run must have: 0 (the default), 1 for a failed assertion, or 3 for a timeout.
+    /// The expected exit code of the run: 0 (the default), 1 for a failed assertion, or 3 for a
+    /// timeout.
     pub exit_code: Option<Located<u32>>,
     /// Skips the scenario unless `--include-ignored` is given. The value is the reason, for example
     /// `takes several minutes`.

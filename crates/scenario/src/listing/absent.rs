@@ -38,12 +38,13 @@ pub(super) fn add_missing_masters(
     missing
 }
 
-/// Adds the nodes that redis-cli could not reach, when no replica identifies any of them as a
-/// master.
+/// Adds the nodes that redis-cli could not reach. This is used when no replica names any of these
+/// nodes as its master.
 ///
-/// The number of masters among them is estimated from the number of unowned slots, which they then
-/// share. The remaining nodes become replicas of the masters with the fewest replicas. For a
-/// scenario, nodes are only added if some slots would otherwise be unowned.
+/// The number of missing masters is estimated from the number of unowned slots, and the slots are
+/// divided among those masters. The remaining nodes become replicas of the masters with the fewest
+/// replicas. When building a scenario, nodes are only added if some slots would otherwise be
+/// unowned.
 pub(super) fn add_unreachable(
     reports: &mut IndexMap<NodeId, NodeReports>,
     views: &[NodeListing],
@@ -63,8 +64,8 @@ pub(super) fn add_unreachable(
     if down.is_empty() {
         return;
     }
-    // For each master, its replica count and whether it is running, so that failed masters win
-    // ties.
+    // Track each master's replica count and whether it is running. If two masters have the same
+    // number of replicas, a failed master is preferred.
     let mut replicas: BTreeMap<NodeId, (usize, bool)> = BTreeMap::new();
     for report in reports.values().filter(|report| !report.best.slots.is_empty()) {
         replicas.insert(report.best.id, (0, true));

@@ -12,8 +12,8 @@ use crate::listing::ids::ListedIds;
 use crate::listing::lines::{TextLine, TextWord};
 use sim_store::slot::{Slot, SlotSet};
 
-/// Parses an entry whose ID and address are the first two `words`. Also returns the number of
-/// following lines consumed.
+/// Parses an entry whose ID and address are the first two `words`. Also returns the number of lines
+/// that were consumed from `after`.
 pub(super) fn read(
     words: &[TextWord<'_>],
     after: &[TextLine<'_>],

@@ -44,7 +44,7 @@ pub enum ListedHealth {
     Failed,
 }
 
-/// A slot that is set as migrating or importing.
+/// A slot in the migrating or importing state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ListedOpenSlot {
     pub slot: Slot,

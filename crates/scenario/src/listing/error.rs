@@ -18,7 +18,7 @@ pub struct ListingError {
 pub enum ListingErrorKind {
     #[error("the file is empty")]
     Empty,
-    /// The text is an error reply. Holds an explanation and a hint.
+    /// The text is an error reply. The fields are an explanation and a hint.
     #[error("no nodes found: {0}")]
     Refused(&'static str, &'static str),
     #[error("no nodes found in the listing")]
@@ -57,7 +57,8 @@ pub enum ListingErrorKind {
     Uncovered(u16, u16),
     #[error("this node does not know its own address")]
     Homeless,
-    /// The queried node has no address for this node, which owns these slots.
+    /// The queried node has no address for another node. The fields are the other node's ID and
+    /// slots.
     #[error("the queried node has no address for {id}{slots}", id = short(.0), slots = unserved(.1))]
     LostAddress(NodeId, Box<SlotSet>),
     #[error("two nodes have the same address")]

@@ -9,8 +9,8 @@ pub enum ListedHost {
     Name(String),
 }
 
-/// Hostnames without a known address are assigned one from 198.18.0.0/16, which is reserved for
-/// benchmarking (RFC 2544).
+/// A hostname without a known address is assigned an address from 198.18.0.0/16, a range that is
+/// reserved for benchmarking (RFC 2544).
 const SYNTHETIC_PREFIX: [u8; 2] = [198, 18];
 
 impl ListedHost {

@@ -60,7 +60,7 @@ impl ListedIds {
         match (matching.next(), matching.next()) {
             (Some(&id), None) => Ok(id),
             (Some(_), Some(_)) => Err(ListingErrorKind::SeveralIds),
-            // If the text has full IDs, a short ID without an ellipsis is a typo.
+            // If the text contains full IDs, assume that a short ID without an ellipsis is a typo.
             (None, _) if cut.is_none() && !self.whole.is_empty() => Err(ListingErrorKind::NoId),
             (None, _) => {
                 self.is_filled.set(true);

@@ -1,4 +1,5 @@
-//! Reads CLUSTER NODES line by line, as a live server returns it: nothing is merged, inferred or left out.
+//! Parses the output of CLUSTER NODES line by line, exactly as a live server returns it. Nothing is
+//! merged, inferred or omitted.
 
 use crate::listing::entry;
 use crate::listing::ids::{self, ListedIds};

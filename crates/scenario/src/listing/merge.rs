@@ -29,14 +29,15 @@ pub(super) struct NodeReports {
     pub(super) has_own_listing: bool,
     pub(super) listed: usize,
     pub(super) failing: usize,
-    /// Identifies the cluster. Listings that have a node in common belong to the same group.
+    /// Identifies the cluster that the node belongs to. Listings that have a node in common are put
+    /// in the same group.
     pub(super) group: usize,
 }
 
-/// A merged cluster and the gaps in its listings.
+/// A merged cluster, together with a record of the information that was missing from its listings.
 ///
-/// The gaps are filled in `cluster` so that it can be simulated: every slot has an owner and every
-/// node has an address.
+/// The missing information is filled in so that `cluster` can be simulated: every slot has an owner
+/// and every node has an address.
 #[derive(Debug)]
 pub struct ClusterSurvey {
     pub cluster: ListedCluster,
@@ -96,7 +97,8 @@ pub(super) fn merge(
     Ok(cluster)
 }
 
-/// Merges `views` into a cluster, and records any gaps instead of failing.
+/// Merges `views` into a cluster. Missing information is recorded in the result instead of causing
+/// an error.
 pub(super) fn survey(
     views: &[NodeListing],
     purpose: ListingUse,
@@ -191,8 +193,8 @@ const SLOTS_RETURNED: &str =
 const EPOCHS_ASSUMED: &str =
     "the listing has no config epochs; assigning each master a distinct epoch, starting at 1";
 
-/// Gives each master a distinct config epoch, as in a converged cluster, and each replica its
-/// master's epoch.
+/// Gives each master a distinct config epoch, as in a converged cluster. Each replica gets the same
+/// epoch as its master.
 fn assume_epochs(nodes: &mut [ListedNode]) {
     let mut epochs = BTreeMap::new();
     for master in nodes.iter_mut().filter(|node| node.slots().is_some()) {
@@ -213,8 +215,8 @@ fn fail_with<T>(
     Err(vec![ListingError { problem, place: span, see }])
 }
 
-/// Checks that no slot has two owners within a listing, which would mean that it mixes two
-/// clusters.
+/// Checks that no slot has two owners within a listing. Two owners would mean that the listing
+/// mixes two clusters.
 fn check_unique_owners(view: &NodeListing) -> Result<(), Vec<ListingError>> {
     let mut taken = SlotSet::default();
     for (at, entry) in view.entries.iter().enumerate() {
@@ -348,8 +350,8 @@ fn named(reports: &IndexMap<NodeId, NodeReports>) -> BTreeMap<String, IpAddr> {
 fn nodes(reports: &IndexMap<NodeId, NodeReports>) -> Result<Vec<ListedNode>, Vec<ListingError>> {
     let hosts: BTreeSet<&ListedHost> =
         reports.values().filter_map(|report| report.host.as_ref()).collect();
-    // A node that does not know its own address is assumed to share the host of all other nodes, if
-    // they have only one.
+    // If a node does not know its own address and all other nodes are on a single host, assume that
+    // the node is on that host too.
     let only = hosts.first().copied().filter(|_| hosts.len() == 1);
     let names = named(reports);
     let mut at: BTreeMap<SocketAddr, TextRange> = BTreeMap::new();

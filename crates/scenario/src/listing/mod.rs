@@ -42,8 +42,8 @@ use sim_store::slot::SlotSet;
 /// The purpose for which a listing is parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ListingUse {
-    /// Building a scenario. Scenarios are stored, so the same text must always yield the same
-    /// nodes.
+    /// Building a scenario. Scenarios are saved and run again later, so the same text must always
+    /// yield the same nodes.
     Scenario,
     /// Analysing the current state of the cluster, as `whatif` and `diagnose` do.
     Analysis,
@@ -93,8 +93,8 @@ pub enum ListedRole {
 }
 
 impl ListedCluster {
-    /// Returns a note that explains the synthetic addresses, if there are any. Simulated nodes only
-    /// print IP addresses, so each hostname is assigned one.
+    /// Returns a note that explains the synthetic IP addresses, if there are any. Simulated nodes
+    /// only print IP addresses, so each hostname is assigned a synthetic address.
     #[must_use]
     pub fn hostname_note(&self) -> Option<String> {
         let named = self.nodes.iter().find(|node| is_synthetic(node.address.ip()))?;

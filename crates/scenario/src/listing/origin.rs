@@ -17,7 +17,7 @@ pub enum Origin {
     OldRedis,
 }
 
-/// The prefixes of the version number in INFO, in logs and in `--version` output.
+/// The strings that precede the version number in INFO, in logs and in `--version` output.
 const VERSION_PREFIXES: [(&str, Product); 6] = [
     ("redis_version:", Product::Redis),
     ("valkey_version:", Product::Valkey),
@@ -27,13 +27,14 @@ const VERSION_PREFIXES: [(&str, Product); 6] = [
     ("Valkey server v=", Product::Valkey),
 ];
 
-/// The prefixes of the version that wrote an RDB file, which may differ from the running version.
+/// The log messages that precede the version of the server that wrote an RDB file. That version may
+/// differ from the running version.
 const WRITERS: [(&str, Product); 2] = [
     ("Loading RDB produced by version ", Product::Redis),
     ("Loading RDB produced by Valkey version ", Product::Valkey),
 ];
 
-/// Phrases that only some servers print.
+/// Phrases that identify a server, because only certain servers print them.
 const MARKERS: [(&str, Origin); 8] = [
     ("PRIMARY <-> REPLICA", Origin::Valkey),
     ("new primary", Origin::Valkey),
@@ -55,8 +56,8 @@ enum Product {
 impl Origin {
     /// Detects the server from INFO, a log or other command output.
     ///
-    /// The last version number wins, because a log may predate an upgrade and Valkey's INFO lists a
-    /// Redis version first.
+    /// If the text contains several version numbers, the last one is used. A log may include lines
+    /// from before an upgrade, and Valkey's INFO lists a Redis version before its own.
     #[must_use]
     pub fn of(text: &str) -> Option<Origin> {
         let last = |marks: &[(&str, Product)]| {
@@ -71,7 +72,8 @@ impl Origin {
         last(&VERSION_PREFIXES).or_else(|| last(&WRITERS)).or_else(by_form)
     }
 
-    /// Detects the server that a redis.conf is for, using directives that only Valkey supports.
+    /// Detects which server a redis.conf was written for, by looking for directives that only
+    /// Valkey supports.
     #[must_use]
     pub fn of_conf(text: &str) -> Option<Origin> {
         let names = text.lines().filter_map(|line| line.split_whitespace().next());

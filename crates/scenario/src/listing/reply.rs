@@ -32,8 +32,8 @@ const DETECTION_VALUES: usize = 5;
 /// The maximum number of lines to scan when detecting the format.
 const DETECTION_LINES: usize = 12;
 
-/// Returns true if the line contains go-redis structs. These resemble CLUSTER NODES, because an ID
-/// precedes an address.
+/// Returns true if the line contains go-redis structs. Such a line could be mistaken for CLUSTER
+/// NODES output, because it also has an ID followed by an address.
 pub(super) fn has_go_structs(line: TextLine<'_>) -> bool {
     go::structs(line).is_some()
 }
@@ -95,8 +95,8 @@ fn is_part(text: &str) -> bool {
         || text.starts_with("b\"")
 }
 
-/// Returns the number of lines in a reply. redis-cli numbers either all lines or none, and a
-/// bracketed list ends at its closing bracket.
+/// Returns the number of lines that belong to the reply. A numbered redis-cli reply ends before the
+/// first unnumbered line, and a bracketed list ends at its closing bracket.
 fn extent(lines: &[TextLine<'_>]) -> usize {
     if lines.first().is_some_and(|line| numbering(line.text) > 0) {
         let is_numbered =

@@ -8,9 +8,9 @@ use sim_store::rules::majority;
 
 /// Marks nodes that are only flagged PFAIL as running, and returns their IDs.
 ///
-/// PFAIL normally becomes FAIL once a majority of masters agree. That cannot happen when half of
-/// the masters are down, so in that case a node stays down if it is flagged in several listings and
-/// healthy in none.
+/// PFAIL normally becomes FAIL once a majority of masters agree, but that cannot happen when half
+/// of the masters are down. In that case, a node is still considered down if several listings flag
+/// it and no listing shows it as healthy.
 pub(super) fn assume_suspects_are_up(
     nodes: &mut [ListedNode],
     views: &[NodeListing],

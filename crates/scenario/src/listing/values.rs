@@ -57,7 +57,8 @@ const NAMES: [(&str, &str); 17] = [
     ("replicationOffset", "replication-offset"),
 ];
 
-/// redis-cli's type annotations, each with whether it stands for an empty value.
+/// The type annotations that redis-cli prints. The flag is true if the annotation represents an
+/// empty value.
 const TYPES: [(&str, bool); 7] = [
     ("(integer)", false),
     ("(double)", false),
@@ -68,7 +69,7 @@ const TYPES: [(&str, bool); 7] = [
     ("(empty set)", false),
 ];
 
-/// Appends the values in `line` to `values`, up to a total of `max`.
+/// Appends the values in `line` to `values`, stopping once `values` has `max` elements.
 pub(super) fn add<'t>(line: TextLine<'t>, max: usize, values: &mut Vec<ListedValue<'t>>) {
     let text = line.text;
     let mut at = numbering(text);

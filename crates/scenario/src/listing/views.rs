@@ -185,7 +185,8 @@ impl ListingReader {
             NoiseLine::Blank => {}
             NoiseLine::Boundary => {
                 self.at_boundary = true;
-                // Connection errors so far belong to an earlier redis-cli command, so discard them.
+                // Any connection errors seen so far came from an earlier redis-cli command, so
+                // discard them.
                 if self.text.views.is_empty() && line.text.contains("-cli ") {
                     self.unreachable.clear();
                 }
@@ -221,7 +222,8 @@ impl ListingReader {
         self.fallback_error.get_or_insert(ListingError { problem, place: span, see: None });
     }
 
-    /// Adds the open slots in a redis-cli warning to the node that it names.
+    /// Parses a redis-cli warning about open slots, and adds the slots to the node named in the
+    /// warning.
     fn open_slots(&mut self, line: TextLine<'_>) {
         let Some((address, open)) = check::open_slots(line) else { return };
         let Ok((host, port, _)) = entry::endpoint(address) else { return };

@@ -95,8 +95,8 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     // Processes.
     ("SUBJECT [is] running|up|alive END", "$SUBJECT running"),
     ("SUBJECT [is] stopped END", "$SUBJECT stopped"),
-    // FAIL is broadcast to all nodes, so these phrases need no observer. PFAIL is local to one
-    // node.
+    // FAIL is broadcast to all nodes, so these phrases do not need to name an observer. This does
+    // not apply to PFAIL, which is local to one node.
     ("not NODES [is|has] fail|failed|fails END", "others not sees $NODES fail"),
     ("NODES not [is|has] fail|failed END", "others not sees $NODES fail"),
     ("NODES has not failed END", "others not sees $NODES fail"),

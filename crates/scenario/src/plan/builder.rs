@@ -20,7 +20,8 @@ pub struct ExtraStep<'a> {
     pub text: &'a str,
 }
 
-/// A plan whose script is being extended. Errors are collected, and [`finish`](ScriptBuilder::finish) returns them.
+/// A builder that appends steps to a plan's script. Any errors are collected and returned by
+/// [`finish`](ScriptBuilder::finish).
 #[derive(Debug, Clone)]
 pub struct ScriptBuilder {
     /// The plan so far. It must not be run before it is validated.
@@ -28,7 +29,7 @@ pub struct ScriptBuilder {
     /// The nodes, including any addresses that earlier steps move them to.
     roster: Roster,
     errors: Vec<Diagnostic>,
-    /// The indices of the steps that follow an invalid one.
+    /// The indices of the steps that come directly after an invalid step.
     gaps: Vec<usize>,
 }
 

@@ -6,8 +6,8 @@ use crate::{shape, suggest, units};
 use sim_node::config::{self, ConfigError};
 use sim_store::rules::Version;
 
-/// Directives whose value is a time, grouped by unit. Each unit has its name and its length in
-/// microseconds.
+/// Directives whose value is a duration, grouped by unit. Each entry holds the unit's name, the
+/// unit's length in microseconds, and the directive names.
 const TIMES: [(&str, u64, &[&str]); 3] = [
     ("microseconds", 1, &["slowlog-log-slower-than", "rdb-key-save-delay", "key-load-delay"]),
     (
@@ -72,7 +72,8 @@ fn unit_of(directive: &str) -> Option<(&'static str, u64)> {
     TIMES.iter().find(|(_, _, names)| is_here(names)).map(|&(unit, micros, _)| (unit, micros))
 }
 
-/// Converts a duration such as `5s` to a whole number of the directive's unit.
+/// Converts a duration such as `5s` to the unit that the directive expects. Returns `None` if the
+/// result is not a whole number.
 pub(crate) fn in_own_unit(directive: &str, value: &str) -> Option<u64> {
     let (_, micros) = unit_of(directive)?;
     let time = units::duration(value).ok()?.as_micros();

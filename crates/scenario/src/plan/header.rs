@@ -22,7 +22,7 @@ pub const LIMIT: Span = Span::secs(3_600);
 pub(super) const LIMIT_MAX: Span = Span::secs(366 * 86_400);
 /// The typical time to write a crash report.
 const CRASH_REPORT: Span = Span::millis(166);
-/// The typical time to read a packet or accept a connection, and reply.
+/// The typical time that a server takes to read a packet or accept a connection and then respond.
 const INPUT_TAKES: Span = Span::micros(40);
 const START_UP: Span = Span::millis(3);
 const TYPING: Span = Span::millis(200);

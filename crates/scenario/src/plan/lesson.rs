@@ -14,7 +14,7 @@ pub struct Lesson {
     pub begin: String,
     /// The question to ask while the simulation is paused.
     pub predict: QuizQuestion,
-    /// The task for the learner after the question.
+    /// The task that the learner is given after answering the question.
     pub task: String,
     /// A hint about what to watch while the scenario runs.
     pub see: String,
@@ -50,7 +50,7 @@ pub struct Goal {
     pub steps: Vec<String>,
     /// The step keywords that the learner may not use.
     pub without: Vec<String>,
-    /// The steps before the question, which run before the learner's own.
+    /// The steps that precede the question. They run before the learner's steps.
     pub given: Vec<String>,
 }
 
@@ -89,8 +89,8 @@ impl QuizQuestion {
         is_free || is_number || self.choices.iter().any(is_choice)
     }
 
-    /// Returns true if `answer` is the correct text, ignoring case and spacing, or the number of
-    /// the correct choice.
+    /// Returns true if `answer` is correct. The answer can be given as text, ignoring case and
+    /// spacing, or as the number of a choice.
     #[must_use]
     pub fn is_right(&self, answer: &str) -> bool {
         let chosen = answer.trim().parse::<usize>().ok().and_then(|number| number.checked_sub(1));

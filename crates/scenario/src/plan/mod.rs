@@ -79,9 +79,10 @@ pub struct Plan {
     pub steps: Vec<PlannedStep>,
     /// Warnings for the user, such as ignored directives or commands that a node's version lacks.
     pub notes: Vec<String>,
-    /// Every directive of `[config]`, `redis-conf` and the nodes, with its location.
+    /// All directives from `[config]`, `redis-conf` and the `[[node]]` tables, with their
+    /// locations.
     pub directives: Vec<Directive>,
-    /// Every `nodes-conf` text, with its location.
+    /// The text and location of every `nodes-conf` value.
     pub nodes_confs: Vec<Located<String>>,
 }
 
@@ -116,7 +117,7 @@ pub struct NodePlan {
     pub config: Config,
     /// The node ID, or `None` for a random one.
     pub id: Option<NodeId>,
-    /// The process IDs for the node's first starts, in order.
+    /// The process IDs to use each time the node starts, in order.
     pub pids: Vec<u32>,
     /// The contents of an existing nodes.conf.
     pub nodes_conf: Option<String>,
@@ -139,7 +140,7 @@ pub struct WorkloadPlan {
 /// A cluster that is already formed when the run starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Formation {
-    /// The number of running nodes. They come first in the plan, followed by the nodes that are
+    /// The number of running nodes. In the plan, the running nodes come before the nodes that are
     /// down.
     pub running: u32,
     /// The currentEpoch, if the listing includes it.
@@ -215,7 +216,8 @@ pub fn build(
     if errors.is_empty() { Ok(plan) } else { Err((plan.source, errors)) }
 }
 
-/// Builds a plan from the valid parts of a file, and returns all errors. The plan is only usable without errors.
+/// Builds a plan from the valid parts of a file, and returns it together with all errors. The plan
+/// must not be used if there are any errors.
 fn assemble(
     file: &ScenarioFile,
     source: Source,

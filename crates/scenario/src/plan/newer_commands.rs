@@ -1,5 +1,5 @@
-//! Checks the commands in a script that were added after Redis 6.2. Older nodes reject these
-//! commands, and some of them are not modelled.
+//! Checks a script for commands that were added after Redis 6.2. Older nodes reject these commands,
+//! and some of the commands are not modelled.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +31,7 @@ pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
             }
             let server = format!("{} {}", config.version.product(), config.version);
             if !matches!(step.step, Step::Command(_)) {
-                // Unlike a redis-cli step, these steps cannot just print the error reply.
+                // A redis-cli step would just print the error reply, but these steps would fail.
                 let message = format!("{server} does not support the command `{name}`");
                 let label = format!("only available {since}");
                 errors.push(Diagnostic::new(message, step.span.clone(), label));
@@ -50,7 +50,7 @@ pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
     (notes.into_iter().map(|(_, note)| note).collect(), errors)
 }
 
-/// Returns the commands that a step sends, each with one of its target nodes.
+/// Returns the commands that a step sends, as pairs of a target node and the command's arguments.
 fn sent(step: &Step, roster: &Roster) -> Vec<(NodeNo, Vec<String>)> {
     match step {
         Step::Command(Command::RedisCli(cli)) => {

@@ -39,7 +39,7 @@ pub(super) struct Nodes {
     pub(super) nodes: Vec<NodePlan>,
     /// The initially formed cluster and its masters, if any.
     pub(super) formed: Option<Formed>,
-    /// False if an error may have dropped nodes or changed how they start.
+    /// False if an earlier error may have caused nodes to be dropped or to start differently.
     pub(super) is_complete: bool,
 }
 
@@ -202,8 +202,8 @@ impl Builder<'_, '_> {
         self.reader.report(error.hint(hint));
     }
 
-    /// Distributes the nodes across zones. A master's replicas are numbered `masters` apart, and
-    /// each goes to the next zone.
+    /// Distributes the nodes across zones. A master and its replicas have node numbers that are
+    /// `masters` apart, and they are placed in consecutive zones.
     fn assign_zones(&mut self, zones: &[Located<String>], span: &ByteSpan, masters: usize) {
         if zones.is_empty() {
             let error =
@@ -421,7 +421,8 @@ impl Builder<'_, '_> {
         self.reader.report(error.see(first, "the other node"));
     }
 
-    /// Builds a node's configuration from the shared directives and its own, which take precedence.
+    /// Builds a node's configuration from the shared directives and the node's own directives. The
+    /// node's own directives take precedence.
     fn configure(&mut self, port: u16, own: &Directives, version: Version) -> Config {
         let mut config = Config { port, defects: self.defects, ..Config::of(version) };
         let mut lines = vec![("port".to_owned(), port.to_string())];

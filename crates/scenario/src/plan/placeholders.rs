@@ -12,7 +12,8 @@ use crate::suggest;
 use crate::template::{self, BoundValue, TemplatePiece};
 use crate::words::Line;
 
-/// The minimum length for a typo suggestion. Shorter hash tags often resemble a name by accident.
+/// The minimum length of a placeholder that can be reported as a typo. Shorter hash tags often
+/// resemble a name by accident.
 const MIN_TYPO_LENGTH: usize = 4;
 
 /// The placeholders that are in scope for a step.
@@ -43,7 +44,7 @@ impl PlaceholderScope<'_> {
         })
     }
 
-    /// Returns an error for the first placeholder that is clearly an error rather than a hash tag.
+    /// Returns an error for the first placeholder that is clearly a mistake rather than a hash tag.
     pub(super) fn in_step(&self, line: &Line) -> Option<Diagnostic> {
         self.find(line, |inner| {
             let problem = |label: &str, hint: String| Some((label.to_owned(), hint));

@@ -18,17 +18,19 @@ use crate::words::Line;
 use sim_engine::network::NodeNo;
 use sim_store::time::Wall;
 
-/// The maximum number of steps after expanding `repeat` blocks. More is probably a typo.
+/// The maximum number of steps after expanding `repeat` blocks. A larger count is probably a typo.
 const STEPS_MAX: u64 = 100_000;
 
 /// The steps that could be parsed.
 pub(super) struct Script {
     pub(super) steps: Vec<PlannedStep>,
-    /// The indices of the steps that follow an invalid line which might have changed the cluster.
+    /// The indices of the steps that come directly after an invalid line, if that line might have
+    /// changed the cluster.
     pub(super) gaps: Vec<usize>,
 }
 
-/// Parses a script that follows the `earlier` steps, and can use the names that they define.
+/// Parses a script that continues after the `earlier` steps. The script can use any names that
+/// those steps define.
 pub(super) fn read(
     script: &Located<ScriptTable>,
     earlier: &[PlannedStep],
@@ -47,8 +49,9 @@ pub(super) fn read(
     let steps = block.read(&script.value.steps, false);
     let gap = |line: &usize| steps.iter().position(|step| step.span.start > *line);
     let gaps = block.invalid.iter().map(|line| gap(line).unwrap_or(steps.len())).collect();
-    // Invalid entries were removed and already reported. A generated script has no span, and may be
-    // empty because its steps are added later.
+    // If the script is empty because its entries were invalid, the errors have already been
+    // reported. A generated script, which has no span, may be empty because its steps are added
+    // later.
     if script.value.steps.is_empty() && !script.span.is_empty() && reader.errors.is_empty() {
         let error = Diagnostic::new(
             "the script has no steps",
@@ -137,7 +140,8 @@ impl StepReader<'_, '_> {
         steps
     }
 
-    /// Reports an invalid line, and limits the follow-up errors that leaving it out would cause.
+    /// Reports an invalid line, and suppresses the follow-on errors that skipping the line would
+    /// cause.
     fn reject(&mut self, text: &str, span: &ByteSpan, error: Diagnostic) {
         self.reader.report(error);
         let mut words = step::from_verb(text);
@@ -156,8 +160,9 @@ impl StepReader<'_, '_> {
 
     /// Strips shell and redis-cli prompts from a pasted line.
     ///
-    /// Text after a redis-cli prompt becomes input for the previous step's session if that could be
-    /// connected to the same port. Otherwise a new redis-cli step is inserted.
+    /// Text after a redis-cli prompt is added as input to the previous step, provided that the
+    /// step's session could be connected to the port in the prompt. Otherwise, a new redis-cli step
+    /// is inserted.
     fn as_typed(&self, line: Line, steps: &mut Vec<PlannedStep>) -> Result<Line, Diagnostic> {
         let line = step::normalise_line(line)?;
         let Some(prompted) = step::redis_prompt(&line.text) else { return Ok(line) };
@@ -288,7 +293,8 @@ fn typed(text: &str) -> String {
     text.strip_prefix("> ").unwrap_or_default().to_owned()
 }
 
-/// Attaches an input line to a redis-cli step. Returns the line as an error for any other step.
+/// Attaches an input line to a redis-cli step. If `step` is not a redis-cli step, returns the line
+/// in `Err`.
 fn type_into(
     step: Option<&mut PlannedStep>,
     typed: TypedLine,

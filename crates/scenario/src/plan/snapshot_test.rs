@@ -11,7 +11,7 @@ pub struct TestSettings {
     /// The phrases that select which commands and steps go into the snapshot. If empty, the
     /// snapshot is the whole transcript.
     pub only: Vec<Located<String>>,
-    /// The exit code that the run must have.
+    /// The expected exit code of the run.
     pub exit_code: u8,
     /// The reason why the scenario is skipped by default.
     pub ignore: Option<String>,

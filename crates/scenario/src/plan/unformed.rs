@@ -1,7 +1,8 @@
 //! Handles a `[cluster]` without `formed`, whose nodes are stopped until the script starts them.
 //!
-//! New users expect a running cluster. A script that uses the nodes before starting any would be
-//! invalid, so `formed = true` can be inferred without changing the meaning of a valid scenario.
+//! New users expect the cluster to be running already. A script that uses the nodes without
+//! starting any of them would otherwise be invalid, so inferring `formed = true` for such a script
+//! does not change the meaning of any valid scenario.
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::ScenarioFile;
@@ -15,14 +16,16 @@ const ASSUMED: &str = "assuming `formed = true`, because the script uses the nod
 const NEVER_FORMED: &str = "the nodes of `[cluster]` are initially stopped and empty, and the script never joins them; \
     set `formed = true` for a running cluster, or `formed = false` to silence this note";
 
-/// Stores an inferred `formed = true` in the file, so that it survives later edits to the script.
+/// Writes `formed = true` into the file if the setting can be inferred, so that later edits to the
+/// script do not change it.
 pub(crate) fn make_explicit(file: &mut ScenarioFile, source: Source) {
     if cluster_size(file).is_some() {
         infer(file, source, Vec::new());
     }
 }
 
-/// Assembles a plan, and sets `formed = true` in the file if the script only makes sense that way.
+/// Assembles a plan. If the script is only valid for a formed cluster, also sets `formed = true` in
+/// the file.
 pub(super) fn infer(
     file: &mut ScenarioFile,
     source: Source,
@@ -62,8 +65,8 @@ fn cluster_size(file: &ScenarioFile) -> Option<u64> {
     (cluster.formed.is_none() && cluster.nodes.is_none() && size > 0).then_some(size)
 }
 
-/// Returns true if the step starts one of the `[cluster]` nodes, which are the first `size` in the
-/// roster. `restart` is excluded, because it implies that the node is expected to be running.
+/// Returns true if the step starts one of the `[cluster]` nodes, which are the first `size` nodes
+/// in the roster. `restart` does not count, because it implies that the node is already running.
 fn starts_any(step: &PlannedStep, size: u64) -> bool {
     let is_member = |node: &NodeNo| u64::from(node.0) < size;
     match &step.step {

@@ -95,7 +95,8 @@ pub(super) fn check(
     mistakes
 }
 
-/// Returns true if checking the step requires more history than the status of each process.
+/// Returns true if checking the step requires information about earlier steps beyond the status of
+/// each process.
 fn depends_on_history(step: &Step) -> bool {
     step.is_about_workload()
         || matches!(
@@ -124,7 +125,8 @@ fn latest_end(step: &Step, begin: Time) -> Time {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum KnownStatus {
     NeverStarted,
-    /// Running since the step at this span, or since the start of the run if `None`.
+    /// The process is running. Holds the span of the step that started it, or `None` if it was
+    /// already running when the script began.
     Running(Option<ByteSpan>),
     /// Paused with SIGSTOP by the step at this span.
     Paused(ByteSpan),
@@ -145,7 +147,8 @@ struct ScriptCheck<'a> {
     status: Vec<KnownStatus>,
     /// The number of nodes in the initially formed cluster. They come first in the roster.
     formed: usize,
-    /// True while no step has done more than start nodes, so their state is known exactly.
+    /// True if the steps so far have only started nodes, which means that the state of every node
+    /// is known exactly.
     is_untouched: bool,
     places: KnownAddresses,
     workloads: workloads::Workloads<'a>,
@@ -257,8 +260,8 @@ impl ScriptCheck<'_> {
         }
     }
 
-    /// Marks the state that a step affects as unknown, because the step applies or is undone at an
-    /// unknown point.
+    /// Marks the state affected by a step as unknown. This is used when the step takes effect, or
+    /// is undone, at an unknown point in the script.
     fn mark_unknown(&mut self, step: &PlannedStep) {
         match &step.step {
             Step::Process(_, nodes) if !step.has_names => {
@@ -531,8 +534,8 @@ impl ScriptCheck<'_> {
     }
 }
 
-/// Returns why `action` is invalid for a process with this status, and the span of the step that
-/// caused the status.
+/// If `action` is invalid for a process with this status, returns the reason and the span of the
+/// step that caused the status.
 fn impossible(
     action: ProcessAction,
     status: &KnownStatus,

@@ -25,7 +25,7 @@ fn resolve(
     resolved.map_err(|error| errors.push(unknown(&error, source.inside_quotes(&name.span)))).ok()
 }
 
-/// Reports an unknown version at a location.
+/// Builds the diagnostic for an unknown version at `span`.
 pub(crate) fn unknown(error: &UnknownVersion, span: ByteSpan) -> Diagnostic {
     let label = "expected a Redis or Valkey version";
     Diagnostic::new(error.to_string(), span, label).hint(error.hint())

@@ -8,7 +8,7 @@ use crate::suggest;
 use sim_node::config::setting::SettingKind;
 use sim_node::config::{self, Directive};
 
-/// Directives for a single node's addresses and files.
+/// Directives that set the addresses and file names of an individual node.
 pub(super) const NODE_SPECIFIC: [&str; 24] = [
     "bind",
     "bind-source-addr",
@@ -39,7 +39,7 @@ pub(super) const NODE_SPECIFIC: [&str; 24] = [
 /// Authentication directives, which are ignored because simulated clients do not authenticate.
 pub(super) const CREDENTIALS: [&str; 3] = ["masterauth", "masteruser", "requirepass"];
 
-/// Values that later versions added to directives that the simulator implements.
+/// Values that only later versions accept, for directives that the simulator implements.
 const LATER_VALUES: [(&str, &str); 3] = [
     ("loglevel", "nothing"),
     ("repl-diskless-load", "flush-before-load"),
@@ -54,7 +54,7 @@ pub(super) fn is_name(word: &str) -> bool {
 
 /// Returns the known directive that `name` is probably a typo of.
 pub(super) fn typo_of(name: &str) -> Option<&'static str> {
-    /// Longer than any known directive name.
+    /// A length that exceeds that of every known directive name.
     const LETTERS_MAX: usize = 50;
     if name.len() > LETTERS_MAX || config::later(name).is_some() {
         return None;
@@ -70,8 +70,9 @@ fn is_near(word: &str, known: &str) -> bool {
     word == known || suggest::nearest(word, [known]).is_some()
 }
 
-/// Compares two names word by word, so that `hash-min-entries` is not considered a typo of
-/// `hash-max-entries`. Names with different word counts pass, since a hyphen may be missing.
+/// Returns true if each word of `name` is close to the corresponding word of `known`. This prevents
+/// `hash-min-entries` from being treated as a typo of `hash-max-entries`. Also returns true if the
+/// word counts differ, since a hyphen may be missing.
 fn is_same_word_by_word(name: &str, known: &str) -> bool {
     let words = |name: &str| name.split('-').count();
     words(name) != words(known)

@@ -135,7 +135,7 @@ impl Grep {
         for (at, line) in lines.iter().enumerate() {
             let is_selected = self.first.is_match(*line) != style.invert;
             if style.max_count.is_some_and(|most| selected >= most) {
-                // Trailing context is still printed after the last match that `-m` allows.
+                // Like GNU grep, keep printing trailing context after the `-m` limit is reached.
                 if pending == 0 {
                     break;
                 }

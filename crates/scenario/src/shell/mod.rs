@@ -1,8 +1,9 @@
 //! Simulates the programs that redis-cli output can be piped to, such as `grep`, `head` and `wc`.
 //!
-//! The common options are supported, and the output matches the GNU tools in a UTF-8 locale byte
-//! for byte. The programs only read standard input, and start once it is complete. Unsupported
-//! usage is rejected when the step is parsed, never at run time.
+//! The common options are supported, and the output is byte-for-byte identical to that of the GNU
+//! tools in a UTF-8 locale. The programs only read from standard input, and they do not run until
+//! all input is available. Unsupported usage is rejected when the step is parsed, never at run
+//! time.
 
 mod columns;
 mod ends;

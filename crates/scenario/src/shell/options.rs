@@ -41,8 +41,8 @@ pub(super) const fn value(letter: char, name: &'static str) -> KnownOption {
     KnownOption { letter, name, takes: OptionValue::Value }
 }
 
-/// Parses the arguments after the program name. Each result includes the index of its word, where 0
-/// is the program.
+/// Parses the arguments after the program name. Each parsed argument is returned with its index in
+/// `words`, where index 0 is the program name.
 ///
 /// # Errors
 /// Fails if an option is unknown or lacks its value.

@@ -1,7 +1,8 @@
 //! Translates POSIX basic and extended regular expressions to `regex_automata` syntax.
 //!
-//! The dialects differ in which operators need a backslash (`a\|b` or `a|b`), in where `^`, `$` and
-//! `*` are literals, and in bracket expressions, which have no escapes in POSIX.
+//! The dialects differ in three ways: which operators need a backslash (`a\|b` or `a|b`), where
+//! `^`, `$` and `*` are treated as literals, and how bracket expressions are parsed. POSIX bracket
+//! expressions do not support escapes.
 
 use std::iter::Peekable;
 use std::str::Chars;
@@ -143,8 +144,8 @@ impl Translator<'_> {
         push_escaped(&mut self.out, c);
     }
 
-    /// Returns true at the end of a basic expression or group, the only places where `$` is an
-    /// anchor.
+    /// Returns true at the end of a basic expression or group. These are the only places where `$`
+    /// is an anchor.
     fn ends_here(&self) -> bool {
         let rest: String = self.chars.clone().take(2).collect();
         rest.is_empty() || rest == "\\)" || rest == "\\|"

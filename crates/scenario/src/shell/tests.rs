@@ -5,8 +5,8 @@ use super::*;
 
 const NODES: &str = include_str!("../../tests/data/filters/nodes.txt");
 
-/// The recorded cases. Each has `$` and a command line that reads [`NODES`], then the output, then
-/// `=` and the exit code.
+/// The recorded test cases. Each case consists of a `$` line with a command that reads [`NODES`],
+/// the expected output, and a `=` line with the exit code.
 const RECORDED: &str = include_str!("../../tests/data/filters/recorded.txt");
 
 /// Parses a pipeline. Only single quotes are supported.

@@ -9,7 +9,7 @@ const OPTIONS: [KnownOption; 2] = [flag('d', "delete"), flag('s', "squeeze-repea
 #[derive(Debug, Clone)]
 pub(super) struct Translate {
     to: Vec<Option<u8>>,
-    /// The bytes whose repeats are collapsed (`-s`).
+    /// The bytes for which a run of repeats is collapsed into a single byte (`-s`).
     squeezed: Vec<u8>,
 }
 

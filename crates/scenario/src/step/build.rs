@@ -24,8 +24,10 @@ pub struct TimedStep {
     pub after: Option<Span>,
     /// The time after which the step is undone.
     pub lasts: Option<Span>,
-    /// The step. As in a file, `{7000.id}` in the arguments of redis-cli is a placeholder, and a partition with a
-    /// single group separates it from all other nodes.
+    /// The step to execute.
+    ///
+    /// As in a scenario file, `{7000.id}` in a redis-cli argument is a placeholder. A partition
+    /// with a single group separates that group from all other nodes.
     pub step: Step,
 }
 

@@ -11,10 +11,11 @@ const CONJUNCTIONS_MAX: usize = 32;
 
 type ParseStep = fn(&mut Cursor<'_>) -> Result<Step, Diagnostic>;
 
-/// Parses the rest of the line as one condition, or else as several that are checked at the same
-/// instant.
+/// Parses the rest of the line as a single condition. If that fails, parses it as several
+/// conditions that are checked at the same instant.
 ///
-/// `and` also separates the nodes of a list, so a part ends at the first `and` that follows a complete condition.
+/// `and` can also separate the nodes in a list, so the line is only split at an `and` that follows
+/// a complete condition.
 pub(super) fn parse(cursor: &mut Cursor<'_>, parse: ParseStep) -> Result<Step, Diagnostic> {
     let (line, roster) = (cursor.rest_of_line(), cursor.roster());
     let error = match parse_condition(cursor, parse) {

@@ -1,7 +1,7 @@
 //! Redis commands written as steps: `cluster info`, `on 7003 cluster failover`.
 //!
-//! Such a step runs redis-cli. The address is filled in when the step executes, because a node can move and the first
-//! running node can change.
+//! Such a step runs redis-cli. The server address is only filled in when the step executes, because
+//! nodes can move and the first running node can change.
 
 use std::net::SocketAddr;
 
@@ -14,7 +14,7 @@ use sim_engine::network::NodeNo;
 use sim_node::clients::command;
 use sim_store::resp::args;
 
-/// Commands without fixed key positions that any node can route or answer.
+/// Commands that have no fixed key positions, but that any node can answer or redirect.
 const ROUTED: [&str; 5] = ["eval", "evalsha", "fcall", "publish", "xread"];
 
 /// Returns true if `word` is a command in any supported Redis version, ignoring case.
@@ -96,7 +96,8 @@ impl RedisCli {
         self.line.splitn(options + 2, ' ').last().unwrap_or_default()
     }
 
-    /// Turns a [direct](CliRunMode::Direct) command into an ordinary run of redis-cli that connects to `address`.
+    /// Turns a [direct](CliRunMode::Direct) command into an ordinary redis-cli invocation that
+    /// connects to `address`.
     #[must_use]
     pub fn connected_to(&self, address: SocketAddr) -> RedisCli {
         let (options, command) = self.words.split_at(self.words.len() - self.command().len());

@@ -200,7 +200,7 @@ pub(super) fn upgrade(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnos
     Ok(Step::Upgrade(nodes, resolved.version))
 }
 
-/// Parses a node's new address. If the port is omitted, the node keeps its current one.
+/// Parses a node's new address. If the port is omitted, the node keeps its current port.
 pub(super) fn address_of(cursor: &mut Cursor<'_>, node: NodeNo) -> Result<SocketAddr, Diagnostic> {
     let own_port = cursor.roster().address(node).port();
     cursor.value("an address such as `10.0.0.9`", |text| address(text, own_port))

@@ -16,8 +16,8 @@
 //! 4. **Interpreter.** Execute the step in `crates/runner/src/runner/interpreter`.
 //! 5. **Manual.** Document the step in `docs/scenario.md`.
 //!
-//! The matches in the writer, the validator and the interpreter are exhaustive, so the compiler
-//! points out any that lack the new variant.
+//! The `match` expressions in the writer, the validator and the interpreter are exhaustive, so the
+//! compiler will report any that do not handle the new variant.
 
 mod build;
 mod client;
@@ -81,7 +81,7 @@ pub enum Step {
     Disturb(Vec<Fault>),
     /// Applies a time-varying fault pattern, such as a flapping link.
     Pattern(Pattern),
-    /// Advances virtual time by a duration drawn from this range.
+    /// Advances virtual time by a random duration from this range.
     Wait(SpanRange),
     /// Waits until the condition holds, with an optional timeout.
     WaitUntil(Condition, Option<Span>),
@@ -313,7 +313,8 @@ fn is_shell_command(line: &Line) -> bool {
     from_verb(&line.text).next().is_some_and(|verb| VERBS.contains(&verb) || is_direct(verb))
 }
 
-/// Returns true if a step that begins with this word is a Redis command. Steps and shell commands take precedence.
+/// Returns true if a step that begins with this word is a Redis command. Step verbs and shell
+/// commands take precedence over Redis commands with the same name.
 fn is_direct(word: &str) -> bool {
     !verbs().any(|verb| verb == word) && shell::hint_for(word).is_none() && is_redis_command(word)
 }
@@ -336,7 +337,8 @@ pub fn from_verb(line: &str) -> impl Iterator<Item = &str> {
     words
 }
 
-/// Returns the verb of a line in its canonical wording: `kill` for `crash 7002`, `redis-cli` for a Redis command.
+/// Returns the canonical verb of a line. For example, this is `kill` for `crash 7002`, and
+/// `redis-cli` for any Redis command.
 #[must_use]
 pub fn canonical_verb(text: &str) -> Option<String> {
     let line =
@@ -345,8 +347,8 @@ pub fn canonical_verb(text: &str) -> Option<String> {
     Some(if verb == "on" || is_direct(verb) { "redis-cli" } else { verb }.to_owned())
 }
 
-/// Splits a comment step into its time prefix, its verb and one word of raw text, in which quotes
-/// are not special. Returns `None` for other steps.
+/// Splits a comment step into its time prefix, its verb and its text. The text is returned as a
+/// single word, and quotes in it have no special meaning. Returns `None` for other steps.
 fn comment_words(line: &Line) -> Option<Vec<Word>> {
     let mut rest = line.text.trim_start();
     let mut words = Vec::new();

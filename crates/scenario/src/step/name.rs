@@ -29,11 +29,11 @@ pub enum Selector {
     AnyMaster,
     /// A random replica.
     AnyReplica,
-    /// The master that claims this slot in its own view.
+    /// The master that considers itself the owner of this slot.
     OwnerOf(Slot),
     /// A random node that reports this node as its master.
     ReplicaOf(NodeNo),
-    /// The master that this node reports as its own.
+    /// The node that this replica reports as its master.
     MasterOf(NodeNo),
 }
 

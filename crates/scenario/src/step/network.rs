@@ -200,8 +200,8 @@ pub(super) fn heal(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     Ok(Step::Disturb(vec![Fault::Mend(path_list(cursor)?)]))
 }
 
-/// Returns the last word of the line if it starts with a digit and is not a node. It is either the
-/// value after a node list or an unknown node.
+/// Returns the last word of the line if it starts with a digit and does not name a node. Such a
+/// word is either the value that follows a node list or an unknown node.
 pub(super) fn number_at_end<'a>(cursor: &Cursor<'a>) -> Option<&'a str> {
     let last = cursor.ahead().last()?.text.as_str();
     let is_number = last.starts_with(|c: char| c.is_ascii_digit()) && !last.contains(':');

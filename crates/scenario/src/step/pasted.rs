@@ -105,8 +105,8 @@ pub fn redis_prompt(text: &str) -> Option<RedisPrompt> {
     Some(RedisPrompt { address: Some((host.to_owned(), port)), prompt: begin..end, typed })
 }
 
-/// Replaces typographic quotes around words with ASCII quotes. Those inside a word or inside ASCII
-/// quotes are left as text.
+/// Replaces typographic quotes around words with ASCII quotes. Typographic quotes inside a word or
+/// inside an ASCII-quoted string are left unchanged.
 fn straighten_quotes(line: &mut Line) -> Result<(), Diagnostic> {
     let mut at = 0;
     let mut quote = None;
@@ -157,7 +157,7 @@ fn closing(text: &str, from: usize, quotes: &[char]) -> Option<ByteSpan> {
 }
 
 /// Replaces a pair of typographic quotes with ASCII quotes, and returns the offset after the
-/// closing one.
+/// closing quote.
 fn enclose(line: &mut Line, opening: ByteSpan, closing: ByteSpan) -> usize {
     let inner = &line.text[opening.end..closing.start];
     let quotes: &[char] = if line.text[opening.clone()].starts_with(SINGLE_QUOTES) {

@@ -55,8 +55,11 @@ impl ProcessAction {
         (self == ProcessAction::Reboot).then_some(REBOOT_TAKES)
     }
 
-    /// Returns the fault that implements this action, or `None` for restarts and reboots, which
-    /// take several faults. Unlike the fault, a `start` or `stop` step also waits for completion.
+    /// Returns the fault that implements this action. Returns `None` for restarts and reboots,
+    /// which consist of several faults.
+    ///
+    /// Note that a `start` or `stop` step waits for the action to complete, whereas the fault does
+    /// not.
     #[must_use]
     pub fn fault(self, node: NodeNo) -> Option<Fault> {
         Some(match self {

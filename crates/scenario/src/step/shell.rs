@@ -1,9 +1,9 @@
 //! Shell syntax in steps. Pipes to programs such as `grep` are simulated, and all other shell
 //! features are rejected with a hint.
 //!
-//! Keys often contain characters such as `|` and `;`, so these are literal inside a word. They are
-//! operators at the start or end of a word and before a program name. An unquoted `$NAME` is always
-//! a variable.
+//! Keys often contain characters such as `|` and `;`, so these characters are treated as literals
+//! inside a word. They are only operators at the start or end of a word, or before a program name.
+//! An unquoted `$NAME` is always a variable.
 
 use crate::diagnostic::Diagnostic;
 use crate::shell::{Filter, PROGRAMS, RefusedCommand};
@@ -41,7 +41,7 @@ const OTHERS: [&str; 18] = [
     "rev",
 ];
 
-/// Unsupported shell operators, each with the label and the hint of its error.
+/// Unsupported shell operators, each with the error label and the hint to report for it.
 const REFUSED: [(&str, &str, &str); 10] = [
     ("&&", "command lists are not supported", SEPARATE),
     ("||", "command lists are not supported", SEPARATE),

@@ -9,7 +9,8 @@ use crate::words::{Word, bad_value};
 use sim_engine::world::schedule::NetworkBaseline;
 use sim_store::time::{Span, Time};
 
-/// The verbs that accept a generic `for DURATION` suffix. `flap` and `random` parse their own.
+/// The verbs that accept the generic `for DURATION` suffix. `flap` and `random` are excluded
+/// because they parse `for` themselves.
 const FAULTS: [&str; 25] = [
     "clock",
     "crash",

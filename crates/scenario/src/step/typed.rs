@@ -52,11 +52,12 @@ pub struct RedisCli {
 pub enum CliRunMode {
     /// Runs to completion.
     Whole,
-    /// Is killed as soon as it has sent this many requests.
+    /// Runs until it has sent this many requests, and is then killed.
     Aborted(NonZeroU32),
     /// Runs in the background. The script continues once all input has been typed.
     Background,
-    /// Runs to completion next to this node, so it is on the same side of every partition.
+    /// Runs to completion next to this node, so that redis-cli is always on the node's side of a
+    /// partition.
     Beside(NodeNo),
     /// Runs a bare Redis command to completion. When the step executes, redis-cli is
     /// [connected](RedisCli::connected_to) to this node, or to the first running node.
@@ -267,7 +268,8 @@ fn check_mode(words: &[Word]) -> Result<(), Diagnostic> {
     ))
 }
 
-/// Rejects ports and addresses that no node ever has, since they are almost certainly typos.
+/// Rejects ports and addresses that are never used by any node, since they are almost certainly
+/// typos.
 fn check_addresses(words: &[Word], roster: &Roster) -> Result<(), Diagnostic> {
     let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
     let options = client_options(&texts);

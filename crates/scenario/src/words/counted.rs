@@ -34,7 +34,7 @@ impl ArgTemplate {
         ArgTemplate { parts }
     }
 
-    /// Returns the argument's text and the offsets of its active `{n}` placeholders.
+    /// Returns the argument's text and the offsets of its unescaped `{n}` placeholders.
     #[must_use]
     pub fn spelled(&self) -> (String, Vec<usize>) {
         let (mut text, mut numbers) = (String::new(), Vec::new());

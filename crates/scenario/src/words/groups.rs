@@ -86,8 +86,8 @@ impl Cursor<'_> {
         first.is_some_and(|name| self.roster.find(name).is_ok())
     }
 
-    /// Checks that no node in `now` is already in `before`. The check is skipped for sample values,
-    /// which may coincide.
+    /// Checks that no node in `now` is already in `before`. The check is skipped if placeholders
+    /// were replaced with sample values, since two placeholders may have the same sample value.
     ///
     /// # Errors
     /// Fails at the first duplicate.
@@ -107,7 +107,8 @@ impl Cursor<'_> {
     }
 }
 
-/// Splits `7000,7001,` into its names. A word without any name is returned whole, for the error message.
+/// Splits a comma-separated list such as `7000,7001,` into names. If the word contains no names, it
+/// is returned unchanged so that the error message can quote it.
 fn split_at_commas(word: &Word) -> Vec<Word> {
     let is_verbatim = word.span.len() == word.text.len();
     let mut names = Vec::new();

@@ -113,7 +113,8 @@ impl Line {
         line
     }
 
-    /// Concatenates parts of a line, each of which keeps its location. Returns `None` if there are none.
+    /// Concatenates parts of a line, preserving the source location of each part. Returns `None` if
+    /// `parts` is empty.
     pub(crate) fn join(parts: impl Iterator<Item = Line>, separator: &str) -> Option<Line> {
         parts.reduce(|mut line, part| {
             let end = line.text.len();
@@ -126,7 +127,7 @@ impl Line {
         })
     }
 
-    /// Gives a rewritten version of this line the span of the original.
+    /// Returns a rewritten version of this line that has the same source span as the original.
     pub(crate) fn reworded(&self, wording: Option<Line>) -> Line {
         let mut line = wording.unwrap_or_else(|| self.part(0..0));
         line.offsets[0] = self.offsets[0];

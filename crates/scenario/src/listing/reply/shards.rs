@@ -138,8 +138,8 @@ pub(super) fn member<'t>(
 
 /// Converts a shard to node entries.
 ///
-/// Right after a failover, a shard can list two masters. The healthy one gets the slots, and the
-/// other is treated as its replica, which it becomes once it learns of the failover.
+/// Right after a failover, a shard can list two masters. The healthy master gets the slots. The
+/// other master is treated as a replica, because it will become one when it learns of the failover.
 pub(super) fn shard(slots: SlotSet, members: Vec<ShardMember<'_>>) -> Vec<ListedEntry> {
     let masters = members.iter().filter(|member| member.is_master);
     let runs = |member: &ShardMember<'_>| !member.health.starts_with("fail");

@@ -23,7 +23,8 @@ pub(super) fn read(reply: ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, Entry
     if reply.text(0) != "from" {
         return ranges(reply);
     }
-    // In Go output, `ip` only appears as a metadata key after a node, where `node` still needs it.
+    // In Go output, `ip` only appears as a metadata key. Keep it in that case, because `node` needs
+    // the key to parse the metadata.
     let has_addr = reply.values.iter().any(|value| value.text == "addr");
     let is_name =
         |value: &&ListedValue<'_>| NAMES.contains(&value.text) && !(has_addr && value.text == "ip");
@@ -132,7 +133,7 @@ fn identity(reply: &mut ReplyCursor<'_, '_>) -> Result<Option<Identity>, EntryEr
     let number = port.number().ok_or((ListingErrorKind::NoNumber, port.span()))?;
     let known =
         ListedHost::read(host.text).map_err(|()| (ListingErrorKind::NoAddress, host.span()))?;
-    // redis-py omits IDs, in which case a number starts the next range.
+    // redis-py omits node IDs, so a number at this position is the start of the next range.
     let next = reply.peek().filter(|value| value.number::<u64>().is_none());
     let next = next.and_then(|value| Some((reply.ids.read(value.text).ok()?, value)));
     let (id, end) = match next {

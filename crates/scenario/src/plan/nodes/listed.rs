@@ -160,8 +160,8 @@ fn masters(nodes: &[ListedNode], numbers: &BTreeMap<NodeId, NodeNo>) -> Vec<Form
     nodes.iter().filter_map(of).collect()
 }
 
-/// Maps a range within a listing to a source span. Falls back to the whole string if it contains
-/// escapes.
+/// Converts a range within a listing to a span in the source. If the TOML string contains escapes,
+/// returns the span of the whole string instead.
 pub(in crate::plan) fn span_in(text: &Located<String>, part: &TextRange) -> ByteSpan {
     match text.span.len() == text.value.len() {
         true => text.span.start + part.start..text.span.start + part.end,

@@ -17,13 +17,14 @@ use sim_store::time::Wall;
 pub(super) struct FaultsInForce {
     /// Whether a partition or cut may still be in place.
     cut: bool,
-    /// Whether an earlier step holds messages.
+    /// Whether an earlier step started holding back messages.
     held: bool,
     /// Whether an earlier step set a crash point.
     armed: bool,
     /// The nodes that have a disk snapshot.
     copied: BTreeSet<NodeNo>,
-    /// The total jump of each clock, in microseconds. `None` if the jumps are not statically known.
+    /// The sum of the jumps applied to each node's clock, in microseconds. `None` if the jumps are
+    /// not statically known.
     jumps: Option<BTreeMap<NodeNo, i64>>,
 }
 
@@ -40,7 +41,8 @@ impl Default for FaultsInForce {
 }
 
 impl ScriptCheck<'_> {
-    /// Assumes that any fault may be active, after a fault with unknown timing.
+    /// Assumes from now on that any fault may be active. This is used after a fault whose timing is
+    /// unknown.
     pub(super) fn anything_may_be_broken(&mut self) {
         self.active_faults = FaultsInForce {
             cut: true,

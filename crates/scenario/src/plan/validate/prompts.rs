@@ -1,4 +1,4 @@
-//! Checks the input lines of a redis-cli step against the prompts that its command line implies.
+//! Checks the input lines of a redis-cli step against the prompts that redis-cli will show.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ const READ_ONLY: [&str; 6] =
 
 /// The prompts that a redis-cli invocation shows.
 struct Prompts {
-    /// Whether redis-cli prompts at all, unless it fails first.
+    /// Whether redis-cli shows at least one prompt, assuming that it does not fail first.
     will_prompt: bool,
     /// The maximum number of input lines that redis-cli reads.
     max_lines: usize,
@@ -25,7 +25,8 @@ struct Prompts {
     questions: String,
 }
 
-/// The prompts of `--cluster reshard`, each with the option that answers it in advance.
+/// The prompts of `--cluster reshard`, each paired with the command-line option that skips the
+/// prompt.
 const RESHARD: [(&str, &str); 4] = [
     ("--cluster-slots", "the number of slots"),
     ("--cluster-to", "the target node"),

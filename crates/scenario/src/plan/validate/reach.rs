@@ -1,8 +1,8 @@
 //! Detects redis-cli steps that cannot connect, because no node has the address or the node was
 //! never started.
 //!
-//! The failure may be intentional, so it is accepted if the node ran earlier, has moved away from
-//! the address, or if a following step expects `Could not connect`.
+//! The failure may be intentional. It is therefore accepted if the node was running earlier, if the
+//! node has moved to another address, or if a later step expects `Could not connect`.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -30,11 +30,11 @@ const DASHES: [char; 3] = ['–', '—', '−'];
 /// The statically known node addresses at a given step.
 #[derive(Debug)]
 pub(super) struct KnownAddresses {
-    /// The node that currently has, or last had, each address.
+    /// Maps each address to the node that used it most recently.
     nodes: BTreeMap<SocketAddr, NodeNo>,
     /// The current address of each moved node. `None` if the move is delayed or temporary.
     moved: BTreeMap<NodeNo, Option<SocketAddr>>,
-    /// Whether a move may have happened whose node is only known at run time.
+    /// Whether an earlier step may have moved a node that is only identified at run time.
     unclear: bool,
     /// The connection error of each redis-cli step, by source offset. `None` if the step can
     /// connect in at least one `repeat` iteration.
@@ -62,8 +62,8 @@ impl KnownAddresses {
 }
 
 impl ScriptCheck<'_> {
-    /// Tracks address changes, and checks that a redis-cli step can reach a node. `following` holds
-    /// the steps that follow.
+    /// Tracks address changes, and checks that a redis-cli step can reach a node. `following`
+    /// contains the remaining steps of the script.
     pub(super) fn reach(&mut self, step: &PlannedStep, following: &[PlannedStep]) {
         for (node, to) in step.step.moves() {
             if step.has_names {
@@ -166,7 +166,8 @@ impl ScriptCheck<'_> {
     }
 }
 
-/// Returns true if a step before the next command expects a connection error in the output.
+/// Returns true if one of the steps before the next command expects a connection error in the
+/// output.
 fn is_expected(following: &[PlannedStep]) -> bool {
     let is_command = |step: &&PlannedStep| matches!(step.step, Step::Command(_));
     following.iter().take_while(|step| !is_command(step)).any(|step| match &step.step {

@@ -133,7 +133,7 @@ impl ScriptCheck<'_> {
     }
 }
 
-/// Returns the reason why a workload assertion has a fixed outcome, if it does.
+/// If a workload assertion is always true or always false, returns the reason.
 fn why_trivial(settings: &Settings, check: Question) -> Option<String> {
     if check.operand == Operand::Figure(check.figure) {
         return Some("the counter is compared with itself".to_owned());

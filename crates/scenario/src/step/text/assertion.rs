@@ -17,7 +17,7 @@ pub(super) fn condition(condition: &Condition, roster: &Roster) -> String {
     }
 }
 
-/// Formats a condition as its subject node, if it has one, and its predicate.
+/// Splits a condition into the node that it is about, if any, and its formatted predicate.
 fn words(asked: &Condition, roster: &Roster) -> (Option<NodeNo>, String) {
     let of = |node: &NodeNo, asked: String| (Some(*node), asked);
     let whole = |asked: String| (None, asked);

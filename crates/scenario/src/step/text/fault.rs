@@ -9,8 +9,8 @@ use sim_engine::world::interception::{Interception, MessageMatch};
 use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_store::time::Span;
 
-/// Formats a list of faults as one step. The parameters come from the first fault, and the
-/// round-trip check catches any that differ.
+/// Formats a list of faults as one step. The parameters are taken from the first fault. If another
+/// fault has different parameters, the round-trip check will fail.
 pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, UnwritableStep> {
     let Some(first) = faults.first() else {
         let (line, why) = (String::new(), "it has no faults".to_owned());
@@ -80,7 +80,8 @@ fn messages(messages: MessageMatch) -> &'static str {
     }
 }
 
-/// Returns the path that a fault applies to. These steps have no syntax for client paths.
+/// Returns the network path that a fault applies to. Fails for a path to or from the clients,
+/// because the steps for these faults have no syntax for it.
 fn fault_path(fault: &Fault) -> Result<(Site, Site), UnwritableStep> {
     let path = match *fault {
         Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => from.node().zip(to.node()),

@@ -33,12 +33,12 @@ use sim_store::time::{Span, Time, Wall};
 /// The error for a step or fault that cannot be written in a scenario file.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum UnwritableStep {
-    /// No step has the syntax for this fault, such as a delay on a client's path.
+    /// No step can express this fault. An example is a delay between a client and a node.
     #[error("no step can express this fault: {0:?}")]
     NoStep(Fault),
     #[error("this fault is scheduled before the script starts: {0:?}")]
     TooEarly(Fault),
-    /// The closest line is invalid, or parses as a different step.
+    /// The generated line is invalid, or parses as a different step.
     #[error("the step cannot be written as `{line}`: {why}")]
     Misread {
         line: String,
@@ -48,7 +48,7 @@ pub enum UnwritableStep {
 }
 
 impl UnwritableStep {
-    /// Returns the rejected line, or the error message if there is none.
+    /// Returns the rejected line, or the error message if no line was generated.
     #[must_use]
     pub fn into_line(self) -> String {
         match self {
@@ -65,14 +65,15 @@ impl TimedStep {
     /// Fails if the step cannot be written.
     pub fn line(&self, roster: &Roster) -> Result<String, UnwritableStep> {
         let line = lines(None, self.after, self.lasts, &self.step, roster)?.swap_remove(0);
-        // Undo the writer's escaping of braces, so that placeholders stay active.
+        // Undo the writer's escaping of braces, so that placeholders are still expanded.
         let is_command = matches!(self.step, Step::Command(_));
         Ok(if is_command { template::expand(&line, |_| None).text } else { line })
     }
 }
 
 impl Step {
-    /// Completes a partition of a single group with the other nodes, as the parser does for `| rest`.
+    /// If the step is a partition with a single group, adds a second group with all remaining
+    /// nodes, as the parser does for `| rest`.
     pub(crate) fn with_rest(mut self, roster: &Roster) -> Step {
         let groups = match &mut self {
             Step::Pattern(Pattern::Flap { groups, .. }) => groups,
@@ -111,7 +112,8 @@ impl Entry {
         }
     }
 
-    /// Formats the entry as a single line, abbreviating a final group of all other nodes to `rest`.
+    /// Formats the entry as a single line. If the last group of a partition contains all remaining
+    /// nodes, it is abbreviated to `rest`.
     ///
     /// # Errors
     /// Fails if the entry cannot be written.

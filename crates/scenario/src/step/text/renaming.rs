@@ -156,8 +156,8 @@ impl Renaming<'_> {
 mod tests {
     use super::*;
 
-    /// Renames `line` for a cluster of six local nodes and one named host, from which 7001 is
-    /// removed.
+    /// Renames the nodes in `line` after removing 7001 from a cluster of six local nodes and one
+    /// named host.
     fn renamed(line: &str) -> Option<String> {
         let of = |ports: std::ops::Range<u16>| {
             let mut roster = Roster::default();

@@ -10,8 +10,9 @@ use sim_engine::world::Fault;
 use sim_engine::world::schedule::Schedule;
 use sim_store::time::Time;
 
-/// Formats a fault schedule as delayed steps such as `after 5s kill 7002`, for the top of a script
-/// that starts at `begin`. Faults that are due at `begin` come last, without a delay.
+/// Formats a fault schedule as delayed steps, such as `after 5s kill 7002`. The lines are meant to
+/// be placed at the top of a script that starts at `begin`. Faults that are due at `begin` are
+/// written last, without a delay.
 ///
 /// # Errors
 /// Fails if a fault cannot be written or is due before `begin`.

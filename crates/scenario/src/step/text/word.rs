@@ -8,7 +8,7 @@ pub(super) fn word(text: &str) -> String {
     counted(text, &[])
 }
 
-/// Like [`word`], but keeps the `{n}` placeholders at the offsets in `numbers` active.
+/// Like [`word`], but does not escape the `{n}` placeholders at the offsets in `numbers`.
 pub(super) fn counted(text: &str, numbers: &[usize]) -> String {
     let written = with_braces(text, |at, _| numbers.contains(&at));
     if KEYWORDS.contains(&text) { in_quotes(&written) } else { quote(&written) }
@@ -50,21 +50,22 @@ pub(super) fn for_a_shell(text: &str) -> String {
     }
 }
 
-/// Formats a comment step. All braces are doubled, since any single pair would be a placeholder.
+/// Formats a comment step. All braces are escaped by doubling them, because they would otherwise be
+/// parsed as placeholders.
 pub(super) fn comment(text: &str) -> String {
     format!("# {}", doubled(text, |_, _| true)).trim_end().to_owned()
 }
 
-/// Escapes braces that could be read as a placeholder or a range. `stays` receives the offset and
-/// contents of each pair, and returns true to leave it active.
+/// Escapes braces that could be parsed as a placeholder or a range. `stays` is called with the
+/// offset and contents of each pair of braces, and returns true to leave that pair unescaped.
 pub(super) fn with_braces(text: &str, stays: impl Fn(usize, &str) -> bool) -> String {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
     let can_be_name = |inner: &str| !inner.is_empty() && inner.chars().all(is_name);
     doubled(text, |at, inner| can_be_name(inner) && !stays(at, inner))
 }
 
-/// Doubles the pairs of braces that `needs_escape` selects. Pairs that are already nested always get
-/// one more level, since the parser removes one.
+/// Doubles each pair of braces for which `needs_escape` returns true. Braces that are already
+/// nested always get an extra pair, because the parser removes one pair.
 fn doubled(text: &str, needs_escape: impl Fn(usize, &str) -> bool) -> String {
     let mut written = String::with_capacity(text.len());
     let mut rest = text;

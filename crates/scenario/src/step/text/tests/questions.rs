@@ -70,7 +70,7 @@ pub(super) fn condition() -> impl Strategy<Value = Condition> {
     })
 }
 
-/// Generates an argument, which may contain an active `{n}` if `counts` is true.
+/// Generates an argument. If `counts` is true, the argument may contain the `{n}` placeholder.
 pub(super) fn counted(counts: bool) -> impl Strategy<Value = ArgTemplate> {
     let numbered = |text: String| {
         ArgTemplate::new(&Word { text, span: 0..0, at: 0, quoted: true, meant: Vec::new() })
