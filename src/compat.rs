@@ -1,9 +1,9 @@
-//! The module tree of the released versions, which were a single crate.
+//! Backward-compatible module paths from earlier releases, in which the project was a single crate.
 //!
-//! Each module re-exports its counterpart in the workspace and adds the former names of renamed or
-//! moved items. Rust only allows inherent methods in the crate that defines the type, so former
-//! method names are in each crate's own `compat` module. `.ci/released` compiles the released tests
-//! against these aliases.
+//! Each module re-exports its counterpart in the workspace and adds the old names of renamed or
+//! moved items. Rust only allows inherent methods in the crate that defines the type, so old method
+//! names live in each crate's own `compat` module. `.ci/released` compiles the tests of earlier
+//! releases against these aliases.
 
 #![allow(missing_docs)]
 
@@ -12,7 +12,7 @@ mod methods;
 mod script;
 mod typed;
 
-/// Declares a module that has every item of `$source`, followed by the items in braces.
+/// Declares a module that re-exports everything from `$source` and adds the items in braces.
 macro_rules! extend {
     ($($(#[$cfg:meta])? $name:ident = $($source:ident)::+ { $($item:item)* })*) => {
         $($(#[$cfg])? pub mod $name {

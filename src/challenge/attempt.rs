@@ -210,7 +210,8 @@ fn unmet_goal(challenge: &Challenge, plan: &Plan, story: &Story<'_>) -> Option<S
     (!is_violated).then(|| format!("the invariant still holds: {}", invariant.description()))
 }
 
-/// Summarises a solution as its named timeline events, plus the violation of the target invariant.
+/// Summarises a solution. The summary lists the key timeline events and the violation of the target
+/// invariant.
 fn summary(challenge: &Challenge, story: &Story<'_>) -> Vec<(Span, String)> {
     let Timeline { names, zero, .. } = Timeline::of(story);
     let all = moments(story);

@@ -16,7 +16,8 @@ const STEPS_MAX: usize = 1_000;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChallengeLink {
     pub challenge: String,
-    /// The number of steps that the sender needed, or `None` if the link carries no result.
+    /// The number of steps in the sender's solution, or `None` if the link does not include a
+    /// score.
     pub steps: Option<usize>,
 }
 

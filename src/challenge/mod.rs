@@ -1,8 +1,8 @@
 //! Challenges: puzzles in which a player breaks a cluster in as few steps as possible.
 //!
 //! The cluster, seed, workloads and goal come from a challenge file that is embedded in the binary.
-//! The player supplies only steps, and only the kinds that the challenge allows, so editing the
-//! scenario cannot change how an attempt is judged.
+//! The player can only add the kinds of steps that the challenge allows, so editing the scenario
+//! cannot change how an attempt is judged.
 
 mod attempt;
 mod link;

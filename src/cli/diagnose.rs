@@ -1,4 +1,4 @@
-//! `sim diagnose`: finds problems in the listings of an existing cluster.
+//! `sim diagnose`: finds problems in the CLUSTER NODES output of an existing cluster.
 
 use std::io;
 

@@ -1,4 +1,5 @@
-//! `sim examples` and the built-in scenarios. `@NAME` is accepted wherever a scenario file is.
+//! `sim examples` and the built-in scenarios. Any command that takes a scenario file also accepts
+//! `@NAME`.
 
 use std::io;
 use std::path::Path;

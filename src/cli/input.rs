@@ -1,9 +1,9 @@
 //! Reads the user's files. Every command reads its inputs through this module.
 //!
-//! It enforces two rules. First, reading a file outside the scenario's directory prints a note, or
-//! fails under `--deny-outside-files`. Second, every input is recorded so that
-//! [`output`](super::output) can refuse to overwrite it. Both use process-wide state, so a new
-//! command cannot forget to apply them.
+//! This module enforces two rules. First, reading a file outside the scenario's directory prints a
+//! note, or fails if `--deny-outside-files` is set. Second, every input is recorded so that
+//! [`output`](super::output) can refuse to overwrite it. Both rules use process-wide state, so they
+//! apply to new commands automatically.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -19,7 +19,8 @@ use crate::cli::error::os_message;
 use sim_scenario::FileSource;
 use sim_scenario::visible::Visible;
 
-/// The maximum size of an input. Without it, an endless file such as `/dev/zero` would exhaust memory.
+/// The maximum size of an input file. Without a limit, reading a file such as `/dev/zero` would
+/// exhaust memory.
 const BYTES_MAX: u64 = 16 << 20;
 
 static DENIES_OUTSIDE_FILES: AtomicBool = AtomicBool::new(false);
@@ -49,7 +50,8 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Returns true if this process has read the regular file at `path`, under any of its names.
+/// Returns true if this process has read the regular file at `path`, even if it was read through a
+/// different path.
 pub(super) fn was_read(path: &Path) -> bool {
     let Ok(file) = Handle::from_path(path) else { return false };
     let is_same = |input: &PathBuf| match is_stdin(input) {
@@ -76,7 +78,8 @@ pub(super) struct ScenarioFiles {
 }
 
 impl ScenarioFiles {
-    /// Standard input and built-in scenarios use the current directory.
+    /// Creates the file source for a scenario. For standard input and built-in scenarios, paths are
+    /// resolved against the current directory.
     pub(super) fn of(scenario: &Path) -> ScenarioFiles {
         let directory = scenario.parent().filter(|parent| !parent.as_os_str().is_empty());
         let directory = directory.unwrap_or(Path::new("."));
@@ -88,8 +91,11 @@ impl ScenarioFiles {
         self.has_read_outside.get()
     }
 
-    /// Returns the path that a name refers to. A redis.conf that was copied from a server keeps that server's paths, so
-    /// `/etc/redis/conf.d/a.conf` falls back to `conf.d/a.conf` and then `a.conf` in the scenario's directory.
+    /// Resolves a file name to a path.
+    ///
+    /// A redis.conf that was copied from a server still contains that server's paths. To support
+    /// this, `/etc/redis/conf.d/a.conf` falls back to `conf.d/a.conf` and then to `a.conf` in the
+    /// scenario's directory.
     fn locate(&self, name: &str) -> PathBuf {
         let literal = self.directory.join(name);
         if literal.exists() && !self.is_denied(&literal) {
@@ -127,7 +133,7 @@ impl FileSource for ScenarioFiles {
         if name.ends_with('/') {
             return Ok(entries(&path));
         }
-        // A pipe or a terminal would block forever.
+        // Reading from a pipe or a terminal could block forever.
         if !fs::metadata(&path).map_err(|error| os_message(&error))?.is_file() {
             return Err("not a regular file".to_owned());
         }

@@ -1,4 +1,4 @@
-//! `--jobs`: the thread pool of the commands that run simulations in parallel.
+//! `--jobs`: the thread pool for commands that run simulations in parallel.
 
 use std::num::NonZeroUsize;
 

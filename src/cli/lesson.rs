@@ -76,7 +76,8 @@ fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
                 CliError::Usage(message, format!("lessons are numbered from 1 to {count}"))
             })?)
         }
-        // A bare word is more likely a mistyped lesson than a missing file.
+        // A plain word is more likely to be a mistyped lesson number than the name of a missing
+        // file.
         Err(_) if !requested.contains(['.', '/', '@', '-']) && !Path::new(requested).exists() => {
             let message = format!("no lesson `{}`", Visible(requested));
             let hint =
@@ -85,7 +86,7 @@ fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
         }
         Err(_) => PathBuf::from(requested),
     };
-    // Read once: standard input cannot be read again.
+    // Read the text only once, because standard input cannot be read a second time.
     let mut bytes = text(&path)?;
     if let Some(version) = version {
         let file = parse(&name(&path), &bytes, &[version_key(version)]);

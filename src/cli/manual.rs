@@ -42,7 +42,8 @@ const PAGES: &[(&str, &str)] = pages![
     "rules",
 ];
 
-/// Topics other than page names, with the page and the section heading (`None` for the whole page).
+/// Maps additional topic names to a page and a section heading. A heading of `None` selects the
+/// whole page.
 ///
 /// A topic with several entries shows all of them. Released topic names must keep working.
 const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
@@ -158,7 +159,7 @@ fn print(page: &[PageBlock], out: &mut dyn io::Write) -> io::Result<()> {
     page.iter().try_for_each(|block| block.print(width(), out))
 }
 
-/// Returns the page with this name, or no blocks if there is none.
+/// Returns the page with this name, or an empty list if there is no such page.
 fn page(name: &str) -> Vec<PageBlock> {
     PAGES.iter().filter(|(page, _)| *page == name).flat_map(|(_, text)| blocks(text)).collect()
 }
@@ -184,7 +185,7 @@ fn guide(name: &str) -> Vec<PageBlock> {
     page(name).into_iter().chain(sections).collect()
 }
 
-/// Returns the text of a topic that is not a command, or no blocks if the topic is unknown.
+/// Returns the text of a topic that is not a command, or an empty list if the topic is unknown.
 fn topic(name: &str) -> Vec<PageBlock> {
     let matching_steps = || {
         step_tables(|_, _, cell| {
@@ -213,7 +214,8 @@ fn step_tables(keep: impl Fn(&str, &str, &str) -> bool) -> Vec<PageBlock> {
     filter_tables(sections.concat(), keep)
 }
 
-/// Returns the table rows that `keep` accepts, under their headings, and drops all other blocks.
+/// Returns the table rows for which `keep` returns true, along with their headings. All other
+/// blocks are dropped.
 ///
 /// `keep` receives the nearest heading, the title of the first column, and the row's first cell.
 fn filter_tables(

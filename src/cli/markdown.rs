@@ -109,11 +109,12 @@ impl PageBlock {
 
 /// Prints a table row as a bold term with its description indented below.
 ///
-/// With three columns, the middle cell follows the term in parentheses. With more, each cell gets a
-/// labelled line.
+/// If the table has three columns, the middle cell is printed in parentheses after the term. If it
+/// has more, each cell is printed on its own line with a label.
 fn row(header: &[String], cells: &[String], width: Width, out: &mut dyn Write) -> io::Result<()> {
     let Some((name, others)) = cells.split_first() else { return Ok(()) };
-    // Without their backticks, several steps on one line would read as a single step.
+    // Put each step on its own line. With the backticks removed, several steps on one line would
+    // look like a single step.
     let is_step =
         header.first().is_some_and(|title| title == "step" || title.ends_with("condition"));
     let name = match is_step {

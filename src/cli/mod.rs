@@ -90,8 +90,8 @@ fn parse(args: Vec<OsString>) -> Result<CliArgs, clap::Error> {
     CliArgs::from_arg_matches(&matches)
 }
 
-/// Returns clap's error for the process's arguments. The message quotes them, so they are parsed
-/// again with control characters escaped.
+/// Returns clap's error for the command-line arguments. The error message quotes the arguments, so
+/// they are parsed a second time with control characters escaped.
 fn usage_error() -> clap::Error {
     let escaped = std::env::args_os().map(|arg| sanitised(&arg.to_string_lossy()).into());
     match parse(escaped.collect()) {

@@ -1,4 +1,5 @@
-//! `sim new`: creates a starter scenario, optionally from the listing of an existing cluster.
+//! `sim new`: creates a starter scenario, optionally from the CLUSTER NODES output of an existing
+//! cluster.
 
 use std::io;
 use std::path::Path;

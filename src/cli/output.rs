@@ -1,7 +1,8 @@
 //! Writes the user's files. Every command writes its results through this module.
 //!
-//! A path is checked before the work starts. The result goes to a temporary file that is renamed into place, so a failure
-//! leaves the old file intact. An existing file is replaced only by a result of the same kind, and never if it is an input.
+//! The output path is checked before the command starts its work. The result is written to a
+//! temporary file that is then renamed into place, so a failure leaves the old file intact. An
+//! existing file is only replaced by output of the same kind. Input files are never replaced.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read as _, Seek as _, SeekFrom, Write};
@@ -30,7 +31,7 @@ pub(super) struct OutputFile {
     /// The path as the user wrote it.
     name: String,
     path: PathBuf,
-    /// A device or a pipe cannot be replaced, only written to.
+    /// True for a device or a pipe, which must be written to directly instead of being replaced.
     is_stream: bool,
     has_previous: bool,
 }
@@ -67,7 +68,8 @@ impl OutputFile {
         if input::was_read(&path) {
             return refused("is an input of this command and would be overwritten");
         }
-        // A rename would also replace a read-only file.
+        // Open the file for writing to check its permissions. A rename would succeed even if the
+        // file were read-only.
         let file = File::options().read(true).write(true).open(&path).map_err(failed)?;
         let excerpt = excerpt(&file, existing.len()).map_err(failed)?;
         if !excerpt.is_empty() && !(kind.matches)(&excerpt) {
@@ -116,7 +118,7 @@ pub(super) fn replace(
     }
     match new.persist(path) {
         Ok(_) => Ok(()),
-        // A file that is bind-mounted into a container cannot be renamed over.
+        // Renaming fails if the target is bind-mounted into a container, so fall back to copying.
         Err(failure) if failure.error.kind() == io::ErrorKind::ResourceBusy => {
             fs::copy(failure.file.path(), path).map(drop)
         }

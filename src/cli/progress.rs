@@ -1,8 +1,9 @@
 //! A progress line on stderr for long-running commands, and a wall-clock stopwatch.
 //!
-//! The line appears after a second without output and is erased before anything else is printed. A
-//! separate thread draws it, because a single simulation step can take a long time. When stderr is
-//! not a terminal, commands that run for hours log their progress at growing intervals instead.
+//! The line appears after one second without output and is erased before anything else is printed.
+//! It is drawn by a separate thread, because a single simulation step can take a long time. When
+//! stderr is not a terminal, long-running commands log their progress at increasing intervals
+//! instead.
 
 use std::io::{self, IsTerminal as _, Write};
 use std::ops::ControlFlow;
@@ -17,8 +18,8 @@ use sim_store::time::Time;
 
 /// The time without output after which the progress line appears.
 const QUIET: Duration = Duration::from_secs(1);
-/// The delay before the first progress message when stderr is not a terminal. Later intervals
-/// double.
+/// The delay before the first progress message when stderr is not a terminal. The interval doubles
+/// after each message.
 const FIRST_LINE: Duration = Duration::from_secs(10);
 /// The maximum interval between progress messages in a log.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
@@ -46,7 +47,8 @@ pub(super) struct Progress {
     /// The amount of work done, in units chosen by the caller.
     position: Arc<AtomicU64>,
     line: Arc<ProgressLine>,
-    /// Whether stdout is a terminal too, so that output can collide with the line.
+    /// Whether stdout is also a terminal, in which case normal output can overwrite the progress
+    /// line.
     shares_terminal: bool,
     thread: Option<JoinHandle<()>>,
 }
@@ -64,7 +66,8 @@ struct ProgressState {
     quiet: Stopwatch,
     /// The number of characters currently on screen.
     shown: usize,
-    /// Whether the last output ended in the middle of a line, which drawing would overwrite.
+    /// Whether the last output ended in the middle of a line. Drawing the progress line would
+    /// overwrite that text.
     mid_line: bool,
     is_over: bool,
 }
@@ -81,7 +84,7 @@ impl Progress {
         progress
     }
 
-    /// Starts an indicator for a run that ends at `until` or at its time limit, at the latest.
+    /// Starts an indicator for a run. The run ends no later than `until` or the plan's time limit.
     pub(super) fn of_run(plan: &Plan, until: Option<Time>) -> Progress {
         let end = until.map_or(plan.header.limit.0, |until| until.0.min(plan.header.limit.0));
         Progress::start(move |now| virtual_time(now, end))
@@ -123,7 +126,7 @@ impl Progress {
         self.thread = thread::Builder::new().spawn(draw).ok();
     }
 
-    /// Spawns a thread that logs progress at doubling intervals.
+    /// Spawns a thread that logs progress at exponentially increasing intervals.
     fn log(&mut self, first: Duration, describe: impl Fn(u64) -> String + Send + 'static) {
         let (line, reached, began) = (self.line.clone(), self.position.clone(), Stopwatch::start());
         let log = move || {
@@ -188,8 +191,8 @@ impl ProgressLine {
 }
 
 impl ProgressState {
-    /// Overwrites the line. It pads with spaces instead of using escape codes, which not every
-    /// terminal supports.
+    /// Overwrites the progress line. Old text is erased with spaces, because not every terminal
+    /// supports escape codes.
     fn show(&mut self, text: &str) {
         if self.shown == 0 && text.is_empty() {
             return;

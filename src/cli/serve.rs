@@ -26,7 +26,8 @@ use sim_scenario::plan::Plan;
 use sim_tools::real::RealError;
 use sim_tools::verify::foreign_addresses;
 
-/// The number of attempts to find free ports. Another process may take them before they are bound.
+/// The number of attempts to find free ports. Retries are needed because another process may take a
+/// port before it is bound.
 const TRIES: usize = 10;
 
 /// An error while starting or serving the cluster.
@@ -108,7 +109,8 @@ fn serve(
     };
     let supervisor = Supervisor::start(command, announce).map_err(cannot_start)?;
     let served = server.serve_with(|| supervisor.control());
-    // The server is dropped after the save, so a command that is still running finds the ports closed.
+    // The server is dropped after the recording is saved. This closes the ports even if the command
+    // is still running.
     let (saved, exit_code) =
         supervisor.finish(move || recording.map_or(Ok(()), |file| save(&file, server.session())));
     served.map_err(server_error)?;

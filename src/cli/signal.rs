@@ -1,4 +1,4 @@
-//! Handles SIGINT (Ctrl-C) and SIGTERM, which job schedulers send.
+//! Handles SIGINT from Ctrl-C and SIGTERM from job schedulers.
 //!
 //! By default these signals kill the process. A command that calls [`Signals::watch`] gets a few
 //! seconds to save its results first. SIGHUP is left alone so that `nohup` works.
@@ -15,7 +15,8 @@ use signal_hook::{flag, low_level};
 /// By shell convention, a process killed by signal N exits with 128 + N.
 const SIGNAL_EXIT_BASE: u8 = 128;
 
-/// The time a command has to finish after a signal before the process exits anyway.
+/// How long a command is given to finish after a signal. When this time is up, the process exits
+/// anyway.
 pub(super) const GRACE_PERIOD: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(100);
 
@@ -38,8 +39,8 @@ impl Signals {
         let signals = Signals::default();
         let Signals { number, is_fatal } = &signals;
         for signal in [SIGINT, SIGTERM] {
-            // If registration fails, the first signal kills the process and the last saved state
-            // remains.
+            // If registration fails, the first signal kills the process, leaving the last saved
+            // state on disk.
             let code = i32::from(SIGNAL_EXIT_BASE) + signal;
             let _ = flag::register_conditional_shutdown(signal, code, is_fatal.clone());
             let _ = flag::register(signal, is_fatal.clone());
@@ -62,8 +63,8 @@ impl Signals {
         Signal::from_number(self.number.load(Ordering::Relaxed))
     }
 
-    /// Makes the next signal exit immediately; call it once everything is saved. Returns the signal
-    /// received so far, if any.
+    /// Makes the next signal terminate the process immediately. Call this once everything has been
+    /// saved. Returns the signal that has already been received, if any.
     #[cfg(unix)]
     pub(super) fn release(&self) -> Option<Signal> {
         self.is_fatal.store(true, Ordering::SeqCst);
@@ -89,7 +90,8 @@ impl Signal {
     /// Exits with an error message after the grace period has expired.
     pub(super) fn give_up(self) -> ! {
         let (seconds, name) = (GRACE_PERIOD.as_secs(), self.name());
-        // Another thread may be blocked on stderr, and must not keep this one from exiting.
+        // Print from a separate thread, because another thread may be blocking stderr and must not
+        // prevent the exit.
         thread::spawn(move || {
             writeln!(io::stderr(), "error: still busy {seconds} s after {name}; exiting")
         });

@@ -58,8 +58,8 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
         }
         out.flush()?;
     }
-    // With `--without-each`, the cases mostly fail in the same way, so show only the first. The
-    // table has the counts.
+    // With `--without-each`, most cases fail in the same way, so only print the first failure. The
+    // table already shows the failure counts.
     let reported = if args.without_each { 1 } else { cases.len() };
     for (((plan, _), set), results) in cases.iter().zip(settings()).zip(&results).take(reported) {
         print_failures(args, set, plan, results, err);
@@ -87,9 +87,11 @@ fn is_result(head: &str) -> bool {
         || head.lines().any(|line| line.contains("median") && line.contains("p90"))
 }
 
-/// Truncates the results so that every remaining sweep covers the same seeds, and returns those
-/// seeds. After an interruption, this keeps the completed sweeps, or the completed part of the
-/// first.
+/// Truncates the results so that all remaining sweeps cover the same seeds, and returns those
+/// seeds.
+///
+/// After an interruption, only the completed sweeps are kept. If no sweep completed, the finished
+/// runs of the first sweep are kept.
 fn keep_complete(results: &mut Vec<Results>, seeds: Seeds) -> Option<Seeds> {
     let complete = results.iter().take_while(|it| it.runs.len() == seeds.count()).count();
     results.truncate(complete.max(1));
@@ -135,9 +137,10 @@ fn reject_seed_override(args: &SweepArgs) -> CliResult<()> {
     Ok(())
 }
 
-/// Returns the requested measures, or by default all that apply to the scenario. The list may be
-/// empty when comparing scenarios that expect invariants to hold, since the violations are compared
-/// instead.
+/// Returns the requested measures. The default is every measure that applies to the scenario.
+///
+/// The list may be empty when comparing scenarios that check invariants. In that case, the
+/// violations are compared instead.
 fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
     let requested: Result<Vec<Vec<Measure>>, BadMeasure> =
         args.measure.iter().map(|text| Measure::parse_all(text, plan)).collect();
@@ -225,8 +228,8 @@ fn print_failures(
     let _ = print_error(err, &message, &format!("run `{replay}` to reproduce it"));
 }
 
-/// Returns the most severe exit status: a failed assertion, then a step that could not run, then a
-/// timeout.
+/// Returns the most severe exit status of all runs. A failed assertion is the most severe, followed
+/// by a step that could not run and then a timeout.
 fn outcome(results: &Results) -> ExitStatus {
     let failures = results.failures().filter(|run| run.ending != Ending::Stopped);
     failures.map(|run| ExitStatus::from(run.ending)).min().unwrap_or(ExitStatus::Success)

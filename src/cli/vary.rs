@@ -16,7 +16,7 @@ pub(super) fn varied(vary: &str) -> CliResult<(&str, Vec<&str>)> {
 }
 
 /// Returns a label (`-RULE`) and a `cluster.rules` override for each rule of `version`. Each
-/// override disables that rule in addition to the scenario's own changes.
+/// override disables one rule and keeps the scenario's own rule changes.
 pub(super) fn without_each(version: Version) -> CliResult<Vec<(String, String)>> {
     let changes = version
         .changes()

@@ -44,7 +44,7 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
     Ok(ExitStatus::Success)
 }
 
-/// Prints a table of which weaknesses reproduce on each version.
+/// Prints a table that shows which known weaknesses can be reproduced on each version.
 fn weaknesses(out: &mut dyn io::Write) -> CliResult {
     const WIDTH: usize = 36;
     let names = Version::ALL.map(|(name, _)| name);
@@ -62,7 +62,8 @@ fn weaknesses(out: &mut dyn io::Write) -> CliResult {
     Ok(ExitStatus::Success)
 }
 
-/// Returns true if a weakness violates its invariant on `version` with any of a few seeds.
+/// Returns true if the scenario for a weakness violates its invariant on `version`. Several seeds
+/// are tried.
 fn reproduces(shipped: &BuiltIn, version: &str) -> CliResult<bool> {
     const SEEDS: u64 = 5;
     let overrides = [version_key(version)];
@@ -75,8 +76,8 @@ fn reproduces(shipped: &BuiltIn, version: &str) -> CliResult<bool> {
     }))
 }
 
-/// Removes every assertion except those on invariants. On another version, the same weakness may
-/// produce different epochs, roles or counts.
+/// Removes all assertions except invariant checks. The other assertions may not hold on a different
+/// version, where the same weakness can produce different epochs, roles or counts.
 pub(super) fn keep_only_invariant_checks(plan: &mut Plan) {
     plan.steps.retain(|planned| {
         !matches!(

@@ -22,8 +22,8 @@ use sim_tools::whatif::{Answer, Each, TrialRunner, WhatifQuestion, as_typed};
 
 /// The default number of runs.
 const RUNS: u32 = 100;
-/// The default number of runs per case when comparing several, which keeps the total time
-/// reasonable.
+/// The default number of runs per case when several cases are compared. It is lower than `RUNS` to
+/// keep the total time reasonable.
 const RUNS_PER_CASE: u32 = 40;
 
 pub(super) fn run(
@@ -40,8 +40,8 @@ pub(super) fn run(
     let cluster = match draft::read_all(&files, |texts| read_for_analysis(texts[0].1)) {
         Ok(cluster) => cluster,
         Err(rejected) => {
-            // If the cluster is already down, that is more useful to report than an incomplete
-            // listing.
+            // If the cluster is already down, report that instead of complaining about incomplete
+            // CLUSTER NODES output.
             let diagnosis = draft::read_all(&files, Diagnosis::read);
             return match diagnosis {
                 Ok(known)
@@ -74,9 +74,11 @@ pub(super) fn run(
     }
     match question.settings(&files) {
         Ok(plan) => print_notes(&plan.notes),
-        // Report this error now, because errors from later loads would quote the outside file.
+        // Report this error now, because later error messages could quote the contents of a file
+        // outside the scenario's directory.
         Err(rejected) if files.has_read_outside() => return Err(CliError::Rejected(rejected)),
-        // The settings may still be valid with the values of `--vary`.
+        // Ignore the error for now. The settings may become valid once the `--vary` values are
+        // applied.
         Err(_) => {}
     }
     let whatif = WhatifRun { args, question: &question, pool: &pool };
@@ -267,7 +269,8 @@ impl WhatifRun<'_> {
     }
 }
 
-/// Prints an error in the run itself, such as a fault that matched no node.
+/// Prints an error that prevented the simulation from completing, such as a fault that matched no
+/// node.
 fn print_run_failure(answer: &Answer, err: &mut dyn io::Write) -> ExitStatus {
     match answer.trial.failure() {
         Some(failure) => {

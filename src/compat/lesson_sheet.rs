@@ -1,4 +1,5 @@
-//! The released functions for printing lessons, which are now methods. They wrap at 80 columns.
+//! Old functions for printing lessons, kept for backward compatibility. They have been replaced by
+//! methods, and always wrap at 80 columns.
 
 use std::io::{self, Write};
 

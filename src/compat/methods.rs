@@ -1,4 +1,5 @@
-//! The released names of methods that have been renamed. Nothing in the workspace calls them.
+//! Old names of renamed methods, kept for backward compatibility. They are not used in this
+//! workspace.
 
 use sim_store::renamed_methods;
 

@@ -1,4 +1,4 @@
-//! Released functions of the scenario format that have been replaced.
+//! Old scenario parsing functions, kept for backward compatibility.
 
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::listing::ListedCluster;

@@ -1,7 +1,8 @@
-//! The released RESP3 interface, superseded by [`resp3`].
+//! The old RESP3 interface, kept for backward compatibility. New code should use [`resp3`].
 //!
-//! Nothing is inferred from a command or from data. `Node::handle` tags the types of RESP3 replies for a host that does
-//! not accept frames, and [`Typist`] reads those tags. In an untagged reply only arrays and nulls get RESP3 types.
+//! RESP3 types are never inferred from the command or the data. If the host does not accept frames,
+//! `Node::handle` tags each RESP3 reply with its type, and [`Typist`] reads those tags. In an
+//! untagged reply, only arrays and nulls are converted to RESP3 types.
 
 use sim_engine::codec::{write_reply, write_resp3};
 use sim_store::resp::Reply;

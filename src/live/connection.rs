@@ -8,7 +8,7 @@ use sim_engine::codec::{ProtocolError, Requests, write_frame};
 use sim_store::resp::Args;
 use sim_store::resp3::Frame;
 
-/// Reading from a client stops while it has more than this many bytes of unsent replies.
+/// The server stops reading from a client that has more than this many bytes of unsent replies.
 const OUTPUT_MAX: usize = 1 << 20;
 /// The maximum number of bytes read from one client per turn of the event loop.
 const INPUT_TURN: usize = 64 << 10;
@@ -56,8 +56,8 @@ impl RealConnection {
         }
     }
 
-    /// Reads available commands into `commands`. Returns a protocol error if the input after them
-    /// is malformed.
+    /// Reads all available commands into `commands`. Returns a protocol error if the remaining
+    /// input is malformed.
     pub(super) fn read(
         &mut self,
         buffer: &mut [u8],
@@ -72,8 +72,8 @@ impl RealConnection {
                 Ok(count) => {
                     taken += count;
                     self.requests.push(&buffer[..count]);
-                    // A short read has drained the socket. Read again only to pick up a reported
-                    // EOF.
+                    // A short read means that the socket is drained. Only read again if the poller
+                    // reported a hang-up, in order to see the EOF.
                     if count == buffer.len() || self.has_hung_up {
                         continue;
                     }

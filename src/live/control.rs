@@ -11,7 +11,7 @@ pub(super) enum ControlCommand {
     Watch(String),
     /// Resets the cluster to its initial state.
     Reset,
-    /// Returns the session as a scenario. The flag includes the clients' commands.
+    /// Returns the session as a scenario. If the flag is true, the clients' commands are included.
     Scenario(bool),
     /// Explains an event, like `sim why`.
     Why(String),

@@ -1,8 +1,8 @@
 //! Serves a virtual cluster to real clients on real TCP ports.
 //!
 //! The server is single-threaded. Virtual time follows the wall clock, but runs slightly ahead
-//! while a client waits for a reply, so that replies are not delayed. It then stops until the wall
-//! clock catches up, which clients cannot observe.
+//! while a client waits for a reply, so that replies are not delayed. Virtual time then pauses
+//! until the wall clock catches up. Clients cannot observe this pause.
 //!
 //! This module handles only sockets and the clock. All cluster behaviour is in [`LiveSession`].
 

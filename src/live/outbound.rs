@@ -12,7 +12,8 @@ use sim_tools::real::allowlist::{Allowlist, NotAllowed};
 #[derive(Debug, Default)]
 pub(super) struct OutboundCheck {
     allowlist: Allowlist,
-    /// Addresses that real servers have announced themselves, which virtual nodes may repeat.
+    /// Addresses that were announced by the real servers themselves. Virtual nodes are allowed to
+    /// pass these on in gossip.
     learned: BTreeSet<Endpoint>,
 }
 

@@ -228,7 +228,8 @@ impl RealPeers {
         next_token: &mut usize,
     ) -> io::Result<bool> {
         if session.is_in_step() {
-            // A step fast-forwards virtual time, so defer real servers until it ends.
+            // A step fast-forwards virtual time, so do not read from real servers until it has
+            // finished.
             let is_peer = self.ports.contains_key(&token) || self.connections.contains_key(&token);
             self.unread.extend(is_peer.then_some(token));
             return Ok(is_peer);
@@ -297,8 +298,8 @@ impl RealPeers {
         !self.unread.is_empty()
     }
 
-    /// Returns the simulated link for a connection. The link is opened on the first packet, which
-    /// identifies the sending server.
+    /// Returns the simulated link for a connection. The link is opened when the first packet
+    /// arrives, because the sender is unknown until then.
     fn link_of(
         &mut self,
         token: Token,

@@ -32,15 +32,15 @@ use sim_tools::real::allowlist::NotAllowed;
 
 /// How far virtual time may run ahead of the wall clock while a client waits for a reply.
 const LEAD: Span = Span::millis(5);
-/// The poll timeout when no client is waiting. Clients cannot observe the cluster between polls, so
-/// it may lag this much.
+/// The poll timeout when no client is waiting. The simulation may fall behind by this much, which
+/// is harmless because no client can observe it between polls.
 const IDLE: Duration = Duration::from_millis(100);
-/// The maximum virtual time simulated between polls when the cluster includes real servers, which
-/// bounds their latency.
+/// The maximum amount of virtual time to simulate between polls when the cluster includes real
+/// servers. This limits the latency that those servers see.
 const PEERS: Span = Span::millis(20);
 /// The interval at which watched conditions are evaluated.
 const WATCHES: Duration = Duration::from_millis(5);
-/// Reading from a control connection stops while it has this many unanswered requests.
+/// The server stops reading from a control connection that has this many unanswered requests.
 const PIPELINE_MAX: usize = 1_024;
 const CONTROL: Token = Token(0);
 
@@ -49,7 +49,7 @@ const CONTROL: Token = Token(0);
 pub enum ServeControl {
     /// Keep serving.
     Continue,
-    /// Keep serving, but cancel the running step if it only waits.
+    /// Keep serving, but cancel the running step if it is a wait.
     CancelWait,
     /// Interrupt any step and return.
     Stop,
@@ -86,7 +86,7 @@ enum ConnectionKind {
     Client(u32),
 }
 
-/// A pending `SIM WATCH`, or a wait that follows the wall clock.
+/// A pending `SIM WATCH` command, or a `wait` step that runs in real time.
 #[derive(Debug)]
 struct PendingWatch {
     connection: Token,
@@ -96,7 +96,7 @@ struct PendingWatch {
     until: Option<Time>,
 }
 
-/// A virtual cluster behind real ports.
+/// A virtual cluster that is served on real TCP ports.
 pub struct LiveCluster<'a> {
     session: LiveSession<'a>,
     begin: &'a dyn Fn() -> Result<LiveSession<'a>, Box<Rejected>>,
@@ -226,7 +226,8 @@ impl<'a> LiveCluster<'a> {
     /// every few milliseconds during a long step.
     ///
     /// # Errors
-    /// If a system call fails, or if a real server would receive something that is not allowed.
+    /// Returns an error if a system call fails, or if a virtual node tries to send a disallowed
+    /// message to a real server.
     pub fn serve_with(
         &mut self,
         mut control: impl FnMut() -> ServeControl,
@@ -240,7 +241,8 @@ impl<'a> LiveCluster<'a> {
         Ok(())
     }
 
-    /// Reads the sockets and handles their input. During a step, only that step advances virtual time.
+    /// Polls the sockets and handles their input. If a step is running, this does not advance
+    /// virtual time.
     fn turn(&mut self, events: &mut Events, timeout: Duration) -> Result<(), ServerError> {
         match self.poll.poll(events, Some(timeout)) {
             Err(error) if error.kind() == ErrorKind::Interrupted => return Ok(()),
@@ -263,8 +265,8 @@ impl<'a> LiveCluster<'a> {
         self.set_ports()
     }
 
-    /// Advances the simulation to the current time, in small increments if real servers must keep
-    /// up.
+    /// Advances the simulation to the current time. If the cluster includes real servers, time
+    /// advances in small increments so that they can keep up.
     fn advance_time(&mut self) {
         let now = self.session.now();
         let mut due = self.clock.due(now, self.launched.elapsed());
@@ -353,7 +355,7 @@ impl<'a> LiveCluster<'a> {
                 }
                 _ => return Ok(()),
             };
-            // Best effort: without TCP_NODELAY, replies are only slower.
+            // Ignore errors. Without TCP_NODELAY, replies are slower but still correct.
             let _ = stream.set_nodelay(true);
             let stream_token = Token(self.next_token);
             self.next_token += 1;
@@ -485,7 +487,8 @@ impl<'a> LiveCluster<'a> {
         };
         let limit = wall + LEAD;
         while self.awaited > 0 && self.session.now() < limit {
-            // Events other than replies also count, which only makes the call return earlier.
+            // Events other than replies are counted too. This is harmless, because it only makes
+            // the call return earlier.
             self.session.advance_until_client_events(self.awaited, limit);
             self.deliver_client_events();
         }
@@ -537,8 +540,8 @@ fn is_local_address(ip: IpAddr) -> bool {
     std::net::TcpListener::bind((ip, 0)).is_ok()
 }
 
-/// Detects an HTTP request. A web page can make a browser send one to any port, so Redis closes
-/// such connections, and so do we.
+/// Returns true if the command looks like an HTTP request. A web page can make a browser send HTTP
+/// requests to any port, so we close such connections, as Redis does.
 fn is_http_request(command: &Args) -> bool {
     command.first().is_some_and(|word| {
         word.eq_ignore_ascii_case(b"post") || word.eq_ignore_ascii_case(b"host:")

@@ -77,8 +77,8 @@ impl<'a> PageWorkload<'a> {
     }
 }
 
-/// Returns the period in which each event's lost writes were acknowledged. Events with no recorded
-/// acknowledgement times are skipped.
+/// For each event that lost writes, returns the period in which those writes were acknowledged.
+/// Events without recorded acknowledgement times are skipped.
 fn lost(summary: &workload::Summary) -> Vec<(u64, u64, u64)> {
     let span = |(number, event): (usize, &workload::Event)| {
         let losses = summary.losses.iter().filter(|loss| loss.event == number);

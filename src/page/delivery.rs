@@ -58,7 +58,8 @@ impl<'a> DeliveryTracker<'a> {
         unheard
     }
 
-    /// Returns true if the receiver suspects the same node and has no report from this master yet.
+    /// Returns true if the report would have counted: the receiver has flagged the same node as
+    /// PFAIL and has no report from this master yet.
     fn counts(&self, &MissedReport { by, to, about, .. }: &MissedReport) -> bool {
         let receiver = self.view.node(to);
         let is_new = |by: NodeIx| {
@@ -85,8 +86,8 @@ impl<'a> DeliveryTracker<'a> {
         missed.map(|(no, _)| no.0).collect()
     }
 
-    /// Returns whether the ping or the pong was blocked, if the suspected node is actually
-    /// responsive.
+    /// Returns which message was blocked, the ping or the pong. Returns `None` if the suspected
+    /// node really is unresponsive.
     pub(super) fn blocked_direction(
         &self,
         turn: &StoryEvent,

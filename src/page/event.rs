@@ -62,7 +62,7 @@ pub(super) enum PageEventKind {
         silent: Option<u64>,
         broken: Option<&'static str>,
     },
-    /// The node started a noticeably long wait for a reply to its ping.
+    /// The node has sent a ping that will go unanswered for a noticeably long time.
     Silent {
         node: u32,
         about: u32,
@@ -114,8 +114,8 @@ pub(super) enum PageEventKind {
     State {
         node: u32,
         ok: bool,
-        /// The number of reachable masters and the total, if the node is down because it is in a
-        /// minority.
+        /// The number of reachable masters and the total number of masters. Only set if the node is
+        /// down because it is in a minority partition.
         #[serde(skip_serializing_if = "Option::is_none")]
         reaches: Option<(u32, u32)>,
     },
@@ -222,9 +222,11 @@ pub(super) enum PageEventKind {
         key: String,
         value: Option<String>,
     },
-    /// Acknowledged writes were lost. `how` names the cause; `deserted` means that a replaced
-    /// master still holds the writes. `other` is the node that had the writes or that replaced
-    /// `node`.
+    /// Acknowledged writes were lost.
+    ///
+    /// `how` names the cause. The value `deserted` means that the writes exist only on a master
+    /// that has been replaced. `other` is either the node that had the writes or the node that
+    /// replaced `node`.
     Lost {
         node: u32,
         writes: u64,
@@ -234,9 +236,9 @@ pub(super) enum PageEventKind {
 }
 
 impl PageEventKind {
-    /// Returns true if this event belongs on a page that shows only the given nodes. Failure
-    /// detection by hidden nodes is included when it concerns a visible node, so that the counts
-    /// are right.
+    /// Returns true if this event should appear on a page that shows only the given nodes. Failure
+    /// detection events from hidden nodes are included if they are about a visible node, so that
+    /// the failure report counts are correct.
     pub(super) fn is_visible(&self, selected: &ShownNodes) -> bool {
         let has = |node: u32| selected.has(NodeNo(node));
         match *self {

@@ -99,8 +99,8 @@ pub(super) fn master(story: &Story<'_>, role: NodeRole) -> Option<u32> {
     }
 }
 
-/// Returns the failure flags and reports that `node` holds for `of`, and any differences from that
-/// peer's view of itself.
+/// Returns the failure flags and failure reports that `node` has for the peer `of`. Also returns
+/// any differences between how `node` sees the peer and how the peer sees itself.
 fn view_differences(
     story: &Story<'_>,
     view: &View,

@@ -1,5 +1,7 @@
-//! Coalesces slot ownership changes. Resharding moves slots one at a time, and a single message
-//! about scattered slots produces one change per range, which would flood the page with events.
+//! Merges slot ownership changes to avoid flooding the page with events.
+//!
+//! Resharding moves slots one at a time, and a single message about scattered slots produces one
+//! change per range.
 
 use std::collections::BTreeMap;
 
@@ -42,8 +44,8 @@ impl PageEvents {
         self.events.push(event);
     }
 
-    /// Stops merging into this node's earlier slot changes, so that they stay ordered before its
-    /// next event.
+    /// Stops merging new changes into this node's earlier slot events. This keeps the slot changes
+    /// in order with the node's next event.
     pub(super) fn flush_node(&mut self, node: NodeNo) {
         self.open.remove(&node.0);
     }
@@ -93,8 +95,8 @@ fn extend(event: &mut PageEvent, now: u64, more: &[(u16, u16)]) {
 mod tests {
     use super::*;
 
-    /// Merges moves given as (time, node, from, to, slot), and returns (time, node, number of
-    /// ranges) for each resulting event.
+    /// Merges slot moves, each given as `(time, node, from, to, slot)`. Returns
+    /// `(time, node, number of ranges)` for each resulting event.
     fn joined(moves: &[(u64, u32, u32, u32, u16)]) -> Vec<(u64, u32, usize)> {
         let mut all = PageEvents::default();
         for &(at, node, from, to, slot) in moves {

@@ -68,8 +68,7 @@ struct ToolRun {
 #[derive(Default)]
 struct Terminals {
     commands: Vec<ToolRun>,
-    /// The index in `commands` of the latest foreground job. The next two fields do the same for
-    /// the background job and for concurrent `after` steps.
+    /// The index in `commands` of the most recent foreground job.
     foreground: Option<usize>,
     background: Option<usize>,
     beside: Vec<usize>,

@@ -30,7 +30,7 @@ use sim_tools::report::fuzz::replay::{self, Replay};
 /// The format version of [`STATE`]. Version 1, which is still accepted, identifies violations by
 /// message instead of by ID.
 const VERSION: u32 = 2;
-/// Seeds and results are only comparable within one version of the program.
+/// The program version. Seeds and results are not comparable across versions.
 const PROGRAM: &str = env!("CARGO_PKG_VERSION");
 
 const STATE: &str = "campaign.json";
@@ -46,8 +46,8 @@ pub(super) struct CampaignState {
 }
 
 impl CampaignState {
-    /// Creates the state for a new campaign. `last` is the last seed, or `None` if only time limits
-    /// the campaign.
+    /// Creates the state for a new campaign. `last` is the last seed, or `None` if the campaign has
+    /// only a time limit.
     pub(super) fn new(part: SeedShard, first: u64, last: Option<u64>) -> CampaignState {
         let tried = vec![TriedSeeds { first, part, count: 0, last }];
         CampaignState { tried, tally: Tally::default(), cut: ShrinkCache::new() }
@@ -134,8 +134,8 @@ impl StoredShrink {
     }
 }
 
-/// A stored triage result: either the likely fix, or whether the fixes for earlier findings remove
-/// the violation.
+/// A stored triage result. It records either the likely fix for a violation, or whether the fixes
+/// for earlier findings also remove the violation.
 #[derive(Serialize, Deserialize)]
 struct StoredTriage<T> {
     seed: u64,
@@ -209,8 +209,8 @@ impl From<CampaignFile> for CampaignState {
             Some(entries) => {
                 entries.into_iter().map(|it| ((it.breaks, it.seed), it.ends)).collect()
             }
-            // Older builds did not store this field. Treat everything that they triaged as
-            // unexplained.
+            // Older builds did not store this field. Treat all violations triaged by those builds
+            // as unexplained.
             None => shrunk.keys().chain(likely.keys()).map(|hit| (hit.clone(), false)).collect(),
         };
         let found = written.found.into_iter().map(|it| ((it.breaks, it.seed), it.also)).collect();
@@ -224,8 +224,8 @@ impl From<CampaignFile> for CampaignState {
 pub(super) struct CampaignDir(PathBuf);
 
 impl CampaignDir {
-    /// Opens the campaign in `path` and returns its saved state. If there is none, creates one with
-    /// the state `new`.
+    /// Opens the campaign in `path` and returns its saved state. If `path` has no campaign, a
+    /// campaign is created with `new` as its initial state.
     pub(super) fn open(
         path: &Path,
         campaign: &Campaign,
@@ -323,8 +323,8 @@ impl CampaignDir {
         self.write(STATE, &text)
     }
 
-    /// Writes a subdirectory for each new finding. If `is_end` is set, rewrites all of them and
-    /// removes those that no longer correspond to a finding.
+    /// Writes a subdirectory for each new finding. If `is_end` is true, all subdirectories are
+    /// rewritten, and any that no longer correspond to a finding are removed.
     pub(super) fn write_findings(
         &self,
         campaign: &Campaign,

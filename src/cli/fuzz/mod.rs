@@ -35,15 +35,15 @@ use sim_tools::report::fuzz::{FuzzReport, effects, page, replay};
 
 /// The number of test cases to run if neither `--seeds` nor `--for` is given.
 const DEFAULT_CASES: u64 = 10_000;
-/// The default number of test cases for `--with-each`, which reruns each one for every rule.
+/// The default number of test cases for `--with-each`, which reruns every test case once per rule.
 const WITH_EACH: u64 = 200;
-/// The exit code for a campaign with untried seeds, or one that ran out of time while shrinking.
+/// The exit code for a campaign that has untried seeds or that ran out of time while shrinking.
 const INCOMPLETE: u8 = 4;
 
 const REPORTS: OutputKind = OutputKind {
     name: "a `sim fuzz` report",
     matches: |text| {
-        // Reports from older builds have the second title.
+        // The second title is the one that older builds used.
         text.contains("<title>sim fuzz report") || text.contains("<title>What sim fuzz has found")
     },
 };
@@ -188,8 +188,8 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
         |change: &RuleChange| version.changes().any(|(rule, _)| rule == change.rule);
     let fixes = RuleChange::fixes(version).into_iter().filter(|change| !is_overridden(change));
     campaign.profile.rules.extend(fixes);
-    // No protocol fix can help a master that restarts without its data while no replica can be
-    // elected.
+    // Enable AOF, because no protocol fix can prevent data loss if a master restarts empty while no
+    // replica can be elected.
     for (name, value) in [("appendonly", "yes"), ("appendfsync", "always")] {
         campaign.profile.settings.retain(|setting| setting.name != name);
         campaign.profile.settings.push(VariedSetting::new(name, [value]));

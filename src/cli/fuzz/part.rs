@@ -7,7 +7,7 @@ use crate::cli::error::{CliError, CliResult};
 /// The environment variables in which job schedulers pass a task index. The index must start at 0.
 const INDEX_VARIABLES: [&str; 3] = ["HQ_TASK_ID", "SLURM_ARRAY_TASK_ID", "JOB_COMPLETION_INDEX"];
 
-/// A shard of a campaign, consisting of every `of`-th seed.
+/// One shard of a campaign. The seeds are distributed across the shards in round-robin order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SeedShard {
     /// The zero-based shard index.

@@ -17,7 +17,8 @@ use sim_tools::fuzz::campaign::{Campaign, Finding, ShrinkProgress};
 
 /// The maximum number of test cases to run between checks of the clock and signals.
 const BATCH_MAX: usize = 256;
-/// The target duration of a batch. Job schedulers allow only a short grace period after SIGTERM.
+/// The target duration of a batch. It is kept short because job schedulers allow only a brief grace
+/// period after SIGTERM.
 const BATCH_DURATION: Duration = Duration::from_secs(2);
 /// The interval between saves of the campaign state.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -39,9 +40,9 @@ pub(super) struct CampaignRun {
 impl CampaignRun {
     /// Runs test cases and shrinks the failures.
     ///
-    /// With a time limit, the two phases alternate and each round of test cases lasts twice as long
-    /// as the previous one. This reports the first findings early, while later rounds have little
-    /// new to shrink.
+    /// With a time limit, the two phases alternate, and each round of test cases lasts twice as
+    /// long as the previous round. This way, the first findings are reported early. Later rounds
+    /// can be longer because they find few new failures to shrink.
     ///
     /// # Errors
     /// Fails if the campaign directory cannot be written.
@@ -125,7 +126,8 @@ impl CampaignRun {
         Ok(interruption)
     }
 
-    /// Starts the progress line. Also returns the counter of distinct violations that it displays.
+    /// Starts the progress line. Also returns the counter from which the line reads the number of
+    /// distinct violations.
     fn plans_progress(&self, limits: &Limits, watch: Stopwatch) -> (Progress, Arc<AtomicU64>) {
         let kinds = Arc::new(AtomicU64::new(self.state.tally.broken.len() as u64));
         let (counted, time, left) = (kinds.clone(), limits.time, self.state.remaining(limits.last));

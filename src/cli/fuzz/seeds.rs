@@ -76,7 +76,7 @@ impl std::fmt::Display for Gap {
 /// The maximum number of gaps to report.
 pub(super) const GAPS_MAX: usize = 20;
 
-/// Returns the seeds that are missing from the campaigns that these shards belong to.
+/// Returns the seed ranges that none of the given shards has tried.
 pub(super) fn gaps(tried: &[TriedSeeds]) -> Vec<Gap> {
     let campaigns: BTreeSet<(u64, u64)> = tried.iter().map(|it| (it.first, it.part.of)).collect();
     let mut gaps = Vec::new();

@@ -1,7 +1,7 @@
 //! An in-memory copy of the files that a scenario imports.
 //!
-//! A session loads its scenario again for every replay and every reset. It does so from this copy, so no request on the
-//! control port can read a file.
+//! A session reloads its scenario for every replay and every reset. Reloading uses this copy, so a
+//! request on the control port can never read from the file system.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use crate::cli::input::ScenarioFiles;
 use sim_scenario::FileSource;
 
-/// Reads each file once, and none after [`ImportedFiles::close`].
+/// A cache that reads each file only once. No files are read after [`ImportedFiles::close`] is
+/// called.
 pub(super) struct ImportedFiles {
     disk: RefCell<Option<ScenarioFiles>>,
     /// The files and directory listings, keyed by the path used in the scenario.

@@ -29,8 +29,8 @@ steps = ["wait until cluster ok"]
 const DEFAULT_NAME: &str = "the default cluster";
 /// A typical loopback latency.
 const LATENCY: &str = "5us..15us";
-/// The first simulated PID. It is above Linux's maximum because test suites kill the PID that INFO
-/// reports.
+/// The first simulated PID. It is above Linux's maximum so that a test suite that kills the PID
+/// reported by INFO cannot hit a real process.
 const FIRST_PID: u32 = 5_000_000;
 
 const PORT_HINT: &str = "remove `--port`; to move the cluster, change the ports in the scenario";
@@ -97,12 +97,12 @@ impl ScenarioOrigin {
         Ok(file)
     }
 
-    /// Reports errors in the generated text at their origin.
+    /// Converts errors in the generated TOML so that they point to the original file or option.
     pub(super) fn error(&self, generated: &Rejected) -> CliError {
         hide_default_source(self.relocated(generated))
     }
 
-    /// Reports a scenario that is valid without `--port`, and invalid with it.
+    /// Builds the error for a scenario that is only invalid because of `--port`.
     pub(super) fn port_error(&self, generated: &Rejected) -> CliError {
         let mut rejected = self.relocated(generated);
         rejected.diagnostics.truncate(1);

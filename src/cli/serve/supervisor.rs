@@ -17,8 +17,8 @@ use sim_tools::real::RealError;
 use sim_tools::real::child::{SupervisedCommand, is_ignored};
 
 const TICK: Duration = Duration::from_millis(10);
-/// Signals within this interval count as one, because `timeout` signals both its child and its
-/// process group.
+/// Signals that arrive within this interval are treated as one signal, because `timeout` signals
+/// both its child and its process group.
 const REPEAT: Duration = Duration::from_millis(500);
 
 /// The handle of the supervising thread.
@@ -48,7 +48,8 @@ impl Supervisor {
         let (pending, suspends) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
         let hang_up = (is_ignored(RawSignal::HUP) == Some(false)).then_some(RawSignal::HUP);
         for signal in [RawSignal::INT, RawSignal::TERM].into_iter().chain(hang_up) {
-            // Without a handler the signal kills this process, and the group's guard kills the command.
+            // If registration fails, the signal kills this process, and the process group guard
+            // then kills the command.
             let _ =
                 flag::register_usize(signal.as_raw(), pending.clone(), signal.as_raw() as usize);
         }
@@ -121,7 +122,8 @@ impl Supervision {
                 }
                 if let Some(code) = command.poll() {
                     self.command = None;
-                    // After SIM SHUTDOWN, the command's exit code only reflects our SIGTERM.
+                    // After SIM SHUTDOWN, ignore the command's exit code, because the command was
+                    // terminated by our own SIGTERM.
                     exit_code = Some(code).filter(|_| !has_stopped);
                     self.flags.stops.store(true, Ordering::Relaxed);
                 }
@@ -129,7 +131,8 @@ impl Supervision {
             if let (None, Some((signal, _))) = (&self.command, &first) {
                 self.flags.stops.store(true, Ordering::Relaxed);
                 exit_code = Some(signal.exit_code());
-                // SIM RESET and a single long command cannot be interrupted.
+                // The server cannot be interrupted during SIM RESET or a long-running command, so
+                // exit once the grace period has expired.
                 if !has_stopped
                     && stopping.get_or_insert_with(Stopwatch::start).elapsed() > GRACE_PERIOD
                 {

@@ -1,4 +1,4 @@
-//! One scenario under test: loads it, runs it, and compares or updates its snapshot.
+//! A single test case. Loads and runs a scenario, then compares or updates its snapshot.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -37,7 +37,7 @@ pub(super) struct TestCase {
 struct ReadyCase {
     plan: Plan,
     stored: Option<StoredSnapshot>,
-    /// Present with `--update`.
+    /// The snapshot file to write. Only set with `--update`.
     output: Option<OutputFile>,
 }
 
@@ -148,12 +148,13 @@ impl TestCase {
             text: snap_file::normalise(&text),
         };
         let is_same = stored.as_ref().is_some_and(|stored| stored.text == new.text);
-        // The header is not compared, but `--update` corrects it after a rename.
+        // The header is ignored in the comparison, but `--update` still rewrites it if the scenario
+        // was renamed.
         if let Some(output) = output.as_ref().filter(|_| stored.as_ref() != Some(&new)) {
             snap_file::write(output, &new)?;
         }
         if !is_same && !self.mode.update && self.mode.writes_pending {
-            // In a read-only checkout the mismatch is still the error to report.
+            // Ignore write errors, so that the mismatch is still reported in a read-only checkout.
             let pending = snap_file::prepare(&snap_file::pending(&self.snapshot.file));
             let _ = pending.and_then(|pending| snap_file::write(&pending, &new));
         }

@@ -9,7 +9,8 @@ use similar::{ChangeTag, TextDiff};
 use sim_scenario::visible::Visible;
 
 const CONTEXT_LINES: usize = 3;
-/// Longer diffs are truncated, because nearly every timestamp differs after an early change.
+/// The maximum number of lines in a diff. Longer diffs are truncated, because one early change
+/// shifts nearly every later timestamp.
 const LINES_MAX: usize = 120;
 /// The time limit for computing a diff. If it is exceeded, the diff is correct but may not be
 /// minimal.
@@ -17,7 +18,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 const HUNK: Style = AnsiColor::Cyan.on_default();
 
-/// Returns the diff with colours. Changed words are highlighted, because a line of CLUSTER NODES is long.
+/// Returns a coloured diff. Changed words are highlighted, because the lines of CLUSTER NODES
+/// output are long.
 pub(super) fn render(stored: &str, actual: &str) -> String {
     let diff = TextDiff::configure().timeout(TIMEOUT).diff_lines(stored, actual);
     let mut lines = Vec::new();

@@ -65,7 +65,8 @@ fn search(directory: &Path, found: &mut Discovered) -> CliResult<()> {
             CliError::Read(name, error.into(), String::new())
         })?;
         if path.is_dir() && path.is_symlink() && path != directory {
-            // Its snapshots would be written next to the target, possibly outside the project.
+            // Skip symbolic links, because their snapshots would be written next to the target,
+            // possibly outside the project.
             input::note(&format!(
                 "skipping {}, which is a symbolic link; pass it explicitly to test it",
                 path.display()
@@ -79,8 +80,8 @@ fn search(directory: &Path, found: &mut Discovered) -> CliResult<()> {
     Ok(())
 }
 
-/// Returns false for a file such as Cargo.toml: valid TOML with neither nodes nor steps. Anything doubtful counts as a
-/// scenario, so that a broken scenario fails instead of being skipped.
+/// Returns false if the file is valid TOML but has neither nodes nor steps, such as Cargo.toml. Any
+/// other file is treated as a scenario, so that a broken scenario fails instead of being skipped.
 fn may_be_scenario(path: &Path) -> bool {
     if path.exists() && !path.is_file() {
         return false;

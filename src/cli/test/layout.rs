@@ -1,7 +1,9 @@
 //! Maps scenarios to snapshot files.
 //!
-//! `scenarios/a/b.toml` has the snapshot `snapshots/a/b.snap`. A scenario outside any `scenarios` directory has its snapshot in
-//! `snapshots/` next to it, as in insta. The mapping depends only on where the file is, not on how the command names it.
+//! The snapshot for `scenarios/a/b.toml` is `snapshots/a/b.snap`. If a scenario is not in a
+//! `scenarios` directory, its snapshot is stored in a `snapshots/` directory next to it, as in
+//! insta. The mapping depends only on the location of the file, not on the path given on the
+//! command line.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,7 +20,7 @@ pub(super) const SNAPSHOTS: &str = "snapshots";
 /// The location of a scenario's snapshot.
 #[derive(Debug)]
 pub(super) struct SnapshotPath {
-    /// The snapshot file, relative to the current directory if it is below it.
+    /// The snapshot file. The path is relative if the file is inside the current directory.
     pub(super) file: PathBuf,
     /// The directory that contains `snapshots/`.
     pub(super) root: PathBuf,
@@ -26,7 +28,8 @@ pub(super) struct SnapshotPath {
     pub(super) source: String,
 }
 
-/// Returns the absolute path of a file. A scenario that is a symbolic link keeps the link's location.
+/// Returns the absolute path of a file. If the file itself is a symbolic link, the link is not
+/// followed.
 pub(super) fn resolve(file: &Path) -> PathBuf {
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty());
     absolute(directory.unwrap_or(Path::new("."))).join(file.file_name().unwrap_or_default())
@@ -36,7 +39,8 @@ fn absolute(directory: &Path) -> PathBuf {
     fs::canonicalize(directory).unwrap_or_else(|_| directory.to_owned())
 }
 
-/// Returns the root and the snapshot directory for the scenarios in an absolute directory.
+/// Returns the root directory and the snapshot directory for the scenarios in `directory`, which
+/// must be an absolute path.
 fn snapshot_directory(directory: &Path) -> (&Path, PathBuf) {
     // A `scenarios` directory above the repository does not belong to the project.
     let mut inside_project = directory.ancestors().take_while(|it| !it.join(".git").exists());

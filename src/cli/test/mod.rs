@@ -67,7 +67,8 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
         .unwrap_or(ExitStatus::Success))
 }
 
-/// Runs the cases in parallel. Reports each result in the order of the cases, so that the output does not depend on `--jobs`.
+/// Runs the test cases in parallel. Results are reported in the original order, so that the output
+/// does not depend on `--jobs`.
 fn run_in_order(
     cases: &[TestCase],
     pool: &rayon::ThreadPool,
@@ -78,7 +79,7 @@ fn run_in_order(
     pool.in_place_scope(|scope| {
         scope.spawn(move |_| {
             cases.iter().enumerate().par_bridge().for_each_with(sender, |sender, (index, case)| {
-                // The receiver lives until every sender is dropped.
+                // Sending cannot fail, because the receiver outlives all senders.
                 let _ = sender.send((index, case.run()));
             });
         });

@@ -1,5 +1,5 @@
-//! Renders one frame of `sim watch`: the latest event and its cause, each node's view of its peers,
-//! and the lanes.
+//! Renders one frame of `sim watch`. A frame shows the latest event and its cause, each node's view
+//! of its peers, and a history bar (lane) for each node and shard.
 
 use anstyle::Style;
 
@@ -24,7 +24,7 @@ pub(super) const LINES_MIN: usize = 16;
 /// The minimum and maximum width of the node name column.
 const NAME: [usize; 2] = [4, 21];
 const ROLE: usize = 8;
-/// The number of lines reserved for the caption, and again for its cause.
+/// The number of lines reserved for the caption. The same number is reserved for its cause.
 const SENTENCE_LINES: usize = 2;
 /// The labels for the counts in the summary rows of shards and nodes.
 const SERVICES: [(ShardService, &str, Style); 4] = [
@@ -41,7 +41,7 @@ const NODE_STATES: [(LaneState, &str, Style); 4] = [
 ];
 /// With `--at`, idle shards are summarised if the node list would be longer than this.
 const LINES_ALL: usize = 40;
-/// An unanswered ping is mentioned once it has been pending this long.
+/// An unanswered ping is shown once it has been pending for this long.
 const WAIT_MIN: Span = Span::millis(50);
 const LEGEND: &str = "· no answer   ? PFAIL (1/2: one failure report, and the quorum is two)";
 const SERVICE_LEGEND: &str =
@@ -202,11 +202,12 @@ impl<'s> WatchedRun<'s> {
         lines
     }
 
-    /// Returns the caption for the latest event, and either its cause or the longest pending ping.
+    /// Returns two captions. The first describes the latest event. The second describes either its
+    /// cause or the oldest unanswered ping.
     fn captions(&self, viewport: Viewport, playback: &Playback<'_>) -> (String, String) {
         let now = self.time(viewport);
         let over = self.pace.shown(viewport.position);
-        // An event that spans several nodes is shown from the time the first one acts.
+        // An event that involves several nodes is shown as soon as the first node acts.
         let begun = self.moments.get(over).and_then(|next| Some((next, next.text_by(now)?)));
         let last = over.checked_sub(1).map(|last| &self.moments[last]);
         let (last, what) = match (begun, last) {

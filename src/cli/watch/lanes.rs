@@ -102,8 +102,9 @@ impl Lanes {
         usize::try_from(column).unwrap_or(0).min(self.columns.saturating_sub(1))
     }
 
-    /// Returns the combined lane of `nodes` as styled spans, showing the worst state in each
-    /// column. `at` holds the current column and the furthest column seen.
+    /// Returns a single lane for all of `nodes` as styled spans. Each column shows the worst state
+    /// of any node. `at` holds the current column and the furthest column that playback has
+    /// reached.
     pub(super) fn of_nodes(
         &self,
         nodes: &[NodeNo],
@@ -136,8 +137,8 @@ fn worst<'l, T: Copy + Ord + 'l>(lanes: impl Iterator<Item = &'l Vec<T>>) -> Vec
     worst
 }
 
-/// Renders a lane up to the furthest column seen. The current column shows the exact current state,
-/// and later columns are dimmed.
+/// Renders a lane up to the furthest column that playback has reached. The current column shows the
+/// exact current state, and later columns are dimmed.
 fn spans<T: Copy>(
     states: &[T],
     current: T,

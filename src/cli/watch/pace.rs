@@ -4,7 +4,7 @@
 use sim_runner::story::Moment;
 use sim_store::time::{Span, Time};
 
-/// The reading time of a caption in milliseconds is `SENTENCE` plus `CHARACTER` for each character.
+/// The base reading time of a caption, in milliseconds. `CHARACTER` is added for each character.
 const SENTENCE: u64 = 900;
 const CHARACTER: u64 = 28;
 /// The maximum playback time for an idle period, in milliseconds.
@@ -46,7 +46,8 @@ impl PlaybackPace {
         self.stops[(moment + 1).min(self.stops.len() - 1)].0
     }
 
-    /// Returns the position of a virtual time, after all events up to and including that time.
+    /// Returns the playback position for a virtual time. The position is after all events up to and
+    /// including that time.
     pub(super) fn position_at(&self, at: Time) -> PlaybackPosition {
         let next = self.stops.partition_point(|&(_, time)| time <= at);
         let Some(&(from, begin)) = next.checked_sub(1).map(|last| &self.stops[last]) else {
@@ -61,7 +62,8 @@ impl PlaybackPace {
         let next = self.stops.partition_point(|&(other, _)| other <= position);
         let (from, begin) = self.stops[next.saturating_sub(1)];
         let Some(&(to, end)) = self.stops.get(next) else { return begin };
-        // Stay strictly before the next event until its position is reached.
+        // The returned time must stay before the next event until playback reaches that event's
+        // position.
         let last = Span(end.since(begin).0.saturating_sub(1));
         begin + Span(share(last.0, Span(position - from), Span(to - from)))
     }

@@ -32,7 +32,7 @@ impl Player {
         }
     }
 
-    /// Advances playback by `time` of wall-clock time.
+    /// Advances playback by the given amount of wall-clock time.
     pub(super) fn advance(&mut self, run: &WatchedRun<'_>, time: Duration) {
         if !self.is_playing {
             return;

@@ -22,8 +22,8 @@ pub(super) struct Screen {
 impl Screen {
     /// Enters raw mode and the alternate screen.
     pub(super) fn enter(has_colors: bool) -> io::Result<Screen> {
-        // A panic exits without running destructors, so restore the terminal in the hook. Otherwise
-        // the message would be lost with the alternate screen.
+        // A panic exits without running destructors, so restore the terminal in the panic hook.
+        // Otherwise the panic message would be printed to the alternate screen and lost.
         let report: Arc<dyn Fn(&panic::PanicHookInfo<'_>) + Send + Sync> =
             panic::take_hook().into();
         panic::set_hook(Box::new(move |bug| {
@@ -46,7 +46,8 @@ impl Screen {
                 true => write!(out, "{}", line.text())?,
                 false => write!(out, "{}", anstream::adapter::strip_str(line.text()))?,
             }
-            // After a full line the cursor stays on its last character, which clearing would erase.
+            // Do not clear after a full line. The cursor stays on the last character, so clearing
+            // would erase it.
             if line.width() < columns {
                 queue!(out, Clear(ClearType::UntilNewLine))?;
                 if usize::from(row) + 1 == lines.len() {

@@ -43,8 +43,8 @@ impl LiveCluster<'_> {
         }
     }
 
-    /// Executes a control-port command. A step reaches this function only if it must follow the
-    /// wall clock.
+    /// Executes a control-port command. Steps are only handled here if they have to run in real
+    /// time.
     pub(super) fn execute(
         &mut self,
         token: Token,
@@ -208,8 +208,8 @@ pub(super) fn step_reply(outcome: Result<StepResult, StepError>) -> Reply {
     }
 }
 
-/// Returns the reply to a step without output: `OK`, with the elapsed virtual time if there was
-/// any.
+/// Returns the reply for a step that produced no output. The reply is `OK`, followed by the elapsed
+/// virtual time if it is nonzero.
 fn took(time: Span) -> Reply {
     match time.as_millis() {
         0 => Reply::ok(),
@@ -217,12 +217,12 @@ fn took(time: Span) -> Reply {
     }
 }
 
-/// Returns true if a step fast-forwards virtual time, which a real server cannot follow.
+/// Returns true if a step fast-forwards virtual time. Real servers cannot keep up with such a step.
 pub(super) fn fast_forwards(line: &str) -> bool {
     matches!(line.split_whitespace().next(), Some("wait" | "redis-cli" | "reboot"))
 }
 
-/// Parses a `wait` step into a condition and a timeout, so that it can run on the wall clock.
+/// Parses a `wait` step into a condition and a timeout, so that the step can run in real time.
 fn parse_wait(line: &str) -> Result<(Option<String>, Option<Span>), String> {
     let waits = line.strip_prefix("wait").map(str::trim_start);
     if let Some(condition) = waits.and_then(|rest| rest.strip_prefix("until ")) {

@@ -17,8 +17,8 @@ use sim_store::resp::Reply;
 const FIRST_SLICE: Duration = Duration::from_millis(20);
 /// The polling interval once a step has exceeded [`FIRST_SLICE`].
 const SLICE: Duration = Duration::from_millis(2);
-/// The delay before a wait is cancelled for a disconnected client. `nc` half-closes its connection
-/// and still expects the reply.
+/// How long to wait before cancelling a `wait` step whose client has disconnected. The delay is
+/// needed because `nc` half-closes its connection but still expects a reply.
 const ABANDONED_AFTER: Duration = Duration::from_secs(1);
 /// How long a request waits for another connection's step before it fails with BUSY.
 const BUSY_AFTER: Duration = Duration::from_secs(2);
@@ -42,7 +42,7 @@ pub(super) enum ControlRequest {
 pub(super) struct ControlQueue {
     /// The requests in order of arrival, each with the time at which it began to wait.
     waiting: VecDeque<(Token, Duration, ControlRequest)>,
-    /// The step that starts after this turn of the loop.
+    /// The step to start after the current iteration of the event loop.
     next_step: Option<(Token, String)>,
     /// The connection whose step is running.
     running: Option<Token>,
@@ -61,7 +61,8 @@ impl ControlQueue {
         self.next_step.is_some()
     }
 
-    /// Returns true if later requests of a connection must wait, so that its replies stay in order.
+    /// Returns true if the connection has a request in progress. Its later requests must then wait,
+    /// so that replies stay in order.
     fn is_awaited_by(&self, token: Token) -> bool {
         [self.running, self.resetting].contains(&Some(token))
             || self.next_step.as_ref().is_some_and(|(requester, _)| *requester == token)

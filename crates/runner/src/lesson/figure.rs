@@ -1,4 +1,4 @@
-//! Statistics that a lesson measures over many seeds and inserts into a sentence.
+//! Lesson statistics, which are measured over many seeds and then inserted into the lesson text.
 
 use thiserror::Error;
 

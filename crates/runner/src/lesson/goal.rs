@@ -51,8 +51,8 @@ pub fn judge(goal: &Goal, name: &str, bytes: &[u8]) -> Result<GoalResult, Box<Re
     })
 }
 
-/// Describes the failure, which is either an unmet goal condition or one of the learner's own
-/// steps.
+/// Describes why the run failed: either a goal condition was not met or one of the learner's own
+/// steps failed.
 fn describe_failure(plan: &Plan, goal: &Goal, failure: &Diagnostic) -> String {
     let Diagnostic { message, label, span, .. } = failure;
     let step = plan.steps.iter().find(|step| step.span.contains(&span.start));

@@ -53,8 +53,10 @@ impl LessonWriter<'_> {
     }
 }
 
-/// A sink that hides the records that a learner does not need: the header and the question, which
-/// were already printed, and the summaries of workloads that the script does not stop explicitly.
+/// A sink that filters out records that a learner does not need.
+///
+/// The header and the question are hidden because they have already been printed. A workload's
+/// summary is hidden unless the script stops the workload explicitly.
 pub struct LearnerView<'a, S> {
     pub sink: S,
     pub plan: &'a Plan,

@@ -19,7 +19,7 @@ pub struct SnapshotRun {
     pub text: String,
     /// How the run ended.
     pub summary: Summary,
-    /// An error for each phrase of `only` that selected nothing.
+    /// One error for each phrase in `only` that did not match anything.
     pub unused_phrases: Vec<Diagnostic>,
 }
 
@@ -50,25 +50,26 @@ struct Phrase<'p> {
     is_used: bool,
 }
 
-/// A sink that forwards only the commands and steps that contain a phrase, with their output. With
-/// no phrases, it forwards everything.
+/// A sink that forwards only the commands and steps that match one of the phrases, along with their
+/// output. If there are no phrases, all records are forwarded.
 struct Selection<'p, S> {
     sink: S,
     phrases: Vec<Phrase<'p>>,
     /// Whether the last command or step was selected.
     is_selected: bool,
-    /// Whether the most recent redis-cli was selected, or `None` once it has exited. If the script
-    /// continues before it exits, it is running in the background.
+    /// Whether the most recent redis-cli command was selected, or `None` once it has exited. A
+    /// command that is still running when the script continues is a background command.
     is_running_selected: Option<bool>,
     is_background_selected: bool,
-    /// Whether any redis-cli that starts `after` a delay was selected. Records do not distinguish
-    /// between them.
+    /// Whether any delayed redis-cli command (a step with `after`) was selected. One flag covers
+    /// all delayed commands, because their records cannot be told apart.
     is_delayed_selected: bool,
-    /// The interactive session of the last command, if that command was not selected as a whole.
+    /// The interactive session opened by the last command. Only set if the command itself was not
+    /// selected.
     session: Option<PartialSession>,
 }
 
-/// A redis-cli session of which only some typed lines may be selected.
+/// An interactive redis-cli session in which input lines are selected individually.
 struct PartialSession {
     /// The command that opened the session. It is held back until the first selected line is
     /// printed.
@@ -78,7 +79,7 @@ struct PartialSession {
     is_line_selected: bool,
 }
 
-/// Splits a line into lowercase words. Pipes and quotes only separate words.
+/// Splits a line into lowercase words. Pipes and quotes are treated as whitespace.
 fn words(text: &str) -> Vec<String> {
     let words = text.split(|c: char| c.is_whitespace() || matches!(c, '|' | '\'' | '"'));
     words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
@@ -100,7 +101,8 @@ impl<'p, S: Sink> Selection<'p, S> {
         }
     }
 
-    /// Returns true if the line contains the words of a phrase, consecutively and in any letter case.
+    /// Returns true if the line contains one of the phrases. Matching is by whole words and is
+    /// case-insensitive.
     fn selects(&mut self, line: &str) -> bool {
         let line = words(line);
         let mut is_selected = false;

@@ -156,15 +156,15 @@ impl<W: Write> Transcript<W> {
         Ok(())
     }
 
-    /// Prints a chunk of program output. `whole` is the state to record if the chunk ends with a
-    /// newline.
+    /// Prints a chunk of program output. If the chunk ends with a newline, `self.last` is set to
+    /// `whole`. Otherwise it is set to `Last::Open`.
     fn raw(&mut self, text: &str, whole: Last) -> io::Result<()> {
         if text.is_empty() {
             return Ok(());
         }
         write!(self.out, "{}", Visible(text))?;
         self.last = if text.ends_with('\n') { whole } else { Last::Open };
-        // Flush so that a prompt is visible before its answer is typed.
+        // Flush so that the prompt appears before the input that follows it.
         if self.last == Last::Open { self.out.flush() } else { Ok(()) }
     }
 

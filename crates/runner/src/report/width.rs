@@ -20,7 +20,7 @@ impl Default for Width {
 impl Width {
     /// The narrowest width at which tables still fit.
     const MIN: usize = 40;
-    /// Wider terminals are capped, because long lines are hard to read.
+    /// The upper limit on the width, even in a wider terminal. Long lines are hard to read.
     const MAX: usize = 100;
 
     /// Clamps a terminal's width to the supported range.
@@ -52,8 +52,8 @@ impl Width {
         self.hanging("", text)
     }
 
-    /// Wraps text with `before` as the prefix of the first line and a matching indent on the
-    /// others.
+    /// Wraps text with a hanging indent. The first line starts with `before`, and the remaining
+    /// lines are indented to match.
     #[must_use]
     pub fn hanging(self, before: &str, text: &str) -> String {
         let indent = " ".repeat(textwrap::core::display_width(before));

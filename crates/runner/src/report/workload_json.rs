@@ -58,7 +58,7 @@ struct LossEventRecord {
     #[serde(flatten)]
     cause: LossCauseRecord,
     lost: u64,
-    /// For a merge, whether the old master has dropped its data.
+    /// Whether the old master has dropped its data. Only set when the cause of the loss is a merge.
     #[serde(skip_serializing_if = "Option::is_none")]
     over: Option<bool>,
 }

@@ -51,8 +51,8 @@ pub struct Options {
     /// Ends the run early once the cluster is [quiescent](Stage::is_at_rest) and the remaining
     /// steps only wait or expect conditions that already hold.
     pub ends_at_rest: bool,
-    /// Allows the run to end early even while workloads are running, once the cluster has been
-    /// quiescent for long enough that all clients have noticed.
+    /// Allows the run to end early even while workloads are running. The cluster must have been
+    /// quiescent long enough for all clients to catch up with its state.
     pub ends_despite_clients: bool,
 }
 
@@ -64,7 +64,8 @@ pub struct LateSeed {
     pub seed: Seed,
 }
 
-/// A callback that runs between events, whenever a step lets virtual time pass. `Break` cancels the step.
+/// A callback that is invoked between events while a step advances virtual time. Returning `Break`
+/// cancels the step.
 pub type Pacer<'a> = &'a mut dyn FnMut(&mut Stage) -> ControlFlow<()>;
 
 /// Selects the nodes whose log lines are reported as they are written.
@@ -123,8 +124,8 @@ pub(crate) fn run_paced(
     runner.run()
 }
 
-/// Runs a plan until `is_enough` accepts the violations found so far. The run then ends with
-/// [`Ending::Cancelled`].
+/// Runs a plan until `is_enough` returns true for the violations found so far. The run then ends
+/// with [`Ending::Cancelled`].
 pub fn run_until_violation(
     plan: &Plan,
     options: &Options,
@@ -146,8 +147,8 @@ pub fn holds(plan: &Plan, condition: &Condition, output: &str, world: &World) ->
     WatchedCondition::new(plan, condition, output).holds(&WorldView(world))
 }
 
-/// Returns true if an inquiry would get the expected reply within one second. The command is sent
-/// in a copy of the world.
+/// Returns true if a query would get the expected reply within one second. The command is executed
+/// on a clone of the `World`, so the run is not affected.
 #[must_use]
 pub fn would_answer(plan: &Plan, inquiry: &ClientQuery, world: &World) -> bool {
     let within = world.now() + Span::secs(1);

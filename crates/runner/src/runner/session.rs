@@ -39,15 +39,15 @@ pub struct LiveSession<'a> {
     load: Load<'a>,
     /// The scenario that the session started with.
     base: ScenarioFile,
-    /// The plan that the next step is appended to. It keeps only the earlier steps that later ones
-    /// depend on.
+    /// The plan that is used as context when parsing the next step. It contains only those earlier
+    /// steps that later steps may depend on.
     context: Plan,
     /// The plan of the most recent step, or the initial plan.
     plan: Plan,
-    /// The suspended run. `None` while a running step owns it.
+    /// The state of the run between steps, or `None` while a `RunningStep` owns it.
     run: Option<Suspended>,
-    /// The stage that a running step has lent to the session, or an empty placeholder between
-    /// loans.
+    /// While a step is running, `swap_stage` temporarily moves its `Stage` here so that the session
+    /// can access it. At other times, this is `None` or an empty placeholder.
     lent: Option<Stage>,
     /// True if the last step was interrupted halfway, so the session cannot continue.
     is_cut_short: bool,
@@ -75,7 +75,7 @@ struct DoneStep {
     is_unmet: bool,
 }
 
-/// A parsed condition, stored as a plan whose last step expects it.
+/// A parsed condition. It is stored as a plan whose last step is an `expect` for that condition.
 #[derive(Debug)]
 pub struct SessionCondition(Plan);
 
@@ -130,9 +130,9 @@ impl<'a> LiveSession<'a> {
     /// Returns an error if the scenario is invalid or one of its steps fails.
     pub fn begin(file: &ScenarioFile, load: Load<'a>) -> Result<LiveSession<'a>, Box<Rejected>> {
         let above = without_limit(file);
-        // Keep the script's own limit, so that an endless step fails as it does in `sim run`. If
-        // the script is known in advance to exceed that limit, lift the limit instead of rejecting
-        // it.
+        // Keep the script's own time limit, so that a step that never ends fails just as it does in
+        // `sim run`. If the script is known to need more time than that, remove the limit instead
+        // of rejecting the script.
         let plan = load(&text(file)).or_else(|_| load(&text(&above)))?;
         let options = Options { without_logs: true, ..Options::default() };
         let mut silence = Silence;
@@ -216,8 +216,8 @@ impl<'a> LiveSession<'a> {
         self.stage().world.has_power(node)
     }
 
-    /// Returns true if clients can reach a node's machine: it has power and the client paths are
-    /// not cut.
+    /// Returns true if clients can reach a node's machine, meaning that the machine is powered on
+    /// and is not partitioned from the clients.
     #[must_use]
     pub fn is_reachable(&self, node: NodeNo) -> bool {
         let world = &self.stage().world;
@@ -236,8 +236,8 @@ impl<'a> LiveSession<'a> {
         outcome
     }
 
-    /// Returns the stage if it can advance without a runner, because no timer or redis-cli is
-    /// pending.
+    /// Returns the `Stage` if no timer or redis-cli process is pending. In that case, time can be
+    /// advanced without a `Runner`.
     fn idle_stage(&mut self) -> Option<&mut Stage> {
         let run = self.run.as_mut()?;
         run.is_idle().then_some(&mut run.stage)
@@ -254,12 +254,13 @@ impl<'a> LiveSession<'a> {
         let _ = self.with_runner(&mut Silence, |runner| runner.pass_until(until));
     }
 
-    /// Advances time until an external client receives an event, or until `until`.
+    /// Advances time until an external client receives an event, but no further than `until`.
     pub fn advance_until_client_event(&mut self, until: Time) {
         self.advance_until_client_events(1, until);
     }
 
-    /// Advances time until `times` events are queued for external clients, or until `until`.
+    /// Advances time until `times` events are queued for external clients, but no further than
+    /// `until`.
     pub fn advance_until_client_events(&mut self, times: usize, until: Time) {
         if let Some(stage) = self.idle_stage() {
             // No event budget is set, so this cannot fail.
@@ -284,7 +285,8 @@ impl<'a> LiveSession<'a> {
         }
     }
 
-    /// Takes the next bus event for a real server that is part of the cluster.
+    /// Takes the next cluster bus event addressed to a real server that has joined the simulated
+    /// cluster.
     pub fn take_server_event(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
         self.stage_mut().world.take_remote_event()
     }
@@ -300,8 +302,8 @@ impl<'a> LiveSession<'a> {
         self.next_client - 1
     }
 
-    /// Ensures that a step and a client never act in the same microsecond, because a scenario could
-    /// not record their order.
+    /// Ensures that a step and a client action never happen in the same microsecond, because the
+    /// exported scenario could not express their order.
     fn switch_actor(&mut self, actor: Actor) {
         if self.is_in_step() {
             return;
@@ -310,8 +312,8 @@ impl<'a> LiveSession<'a> {
         if self.acted.is_some_and(|(at, last)| at == now && last != actor) {
             self.pass(now + Span(1));
         } else if actor == Actor::Step {
-            // A wait can end partway through the events of a microsecond. A replay executes all of
-            // them before the next step, so do the same here.
+            // A wait can end while other events are still due in the same microsecond. A replay
+            // executes those events before the next step, so do the same here.
             self.pass(now);
         }
         self.acted = Some((self.now(), actor));
@@ -394,12 +396,12 @@ impl<'a> LiveSession<'a> {
     }
 
     /// Exports the session so far as a scenario. Returns `None` if the client recording is needed
-    /// but was discarded for its size.
+    /// but was discarded because it grew too large.
     #[must_use]
     pub fn scenario(&self, with_clients: bool) -> Option<String> {
         let file = self.file(with_clients, |index, step| {
-            // Drop a failed expectation if the same one succeeded later, so that the replay does
-            // not stop at it.
+            // Omit a failed `expect` step if an identical step succeeded later. Otherwise the
+            // replay would stop at the failed step.
             let same = |later: &DoneStep| !later.is_unmet && later.line == step.line;
             !step.is_unmet || !self.done[index..].iter().any(same)
         });
@@ -409,8 +411,8 @@ impl<'a> LiveSession<'a> {
     /// Builds a plan that replays the session so far, with `then` as an optional final step.
     ///
     /// # Errors
-    /// Returns an error if that step is invalid or if the client recording was discarded for its
-    /// size.
+    /// Returns an error if the final step is invalid, or if the client recording was discarded
+    /// because it grew too large.
     pub fn replay_plan(&self, then: Option<&str>) -> Result<Plan, StepError> {
         let too_long =
             "the recording of client traffic is too large to replay; start over with SIM RESET";
@@ -438,8 +440,9 @@ impl<'a> LiveSession<'a> {
         let limit = format!("{}s", (lasted + DEFAULT_LIMIT).as_micros() / 1_000_000);
         file.limit = (lasted > DEFAULT_LIMIT).then(|| Located::new(limit));
         if self.is_cut_short {
-            // The replay stops where the session did. A step whose length is known in advance would be rejected for
-            // exceeding that limit, and runs to its end instead.
+            // Set the time limit so that the replay stops where the session did. If a step has a
+            // fixed duration that exceeds this limit, the scenario would be rejected. In that case,
+            // let the step run to completion.
             file.limit = Some(Located::new(seconds(self.now())));
             if (self.load)(&text(&file)).is_err() {
                 file.limit = Some(Located::new(seconds(Time::ZERO + MAX_DURATION)));
@@ -469,8 +472,8 @@ fn seconds(time: Time) -> String {
     format!("{}.{:06}s", time.0 / 1_000_000, time.0 % 1_000_000)
 }
 
-/// Returns true if the validity of later steps depends on this one, because it defines a variable
-/// or an address, or starts a node, a listener or a workload.
+/// Returns true if later steps may need this step in order to be valid. This applies to steps that
+/// define a variable or an address, and to steps that start a node, a listener or a workload.
 fn is_context(step: &Step) -> bool {
     use ProcessAction::{Restart, Start};
     step.moves().next().is_some()
@@ -485,8 +488,8 @@ fn is_context(step: &Step) -> bool {
         )
 }
 
-/// Returns the scenario without its recording and with `strict` off, because a session may end
-/// before a fault has any effect.
+/// Returns a copy of the scenario with the recording removed and strict mode disabled. Strict mode
+/// is unsuitable because a session may end before a fault has had any effect.
 fn lenient(file: &ScenarioFile) -> ScenarioFile {
     let mut file = ScenarioFile { recording: None, ..file.clone() };
     file.script.value.strict = Some(Located::new(false));

@@ -1,4 +1,4 @@
-//! Tracks each node's value of the keys that the script's commands mention.
+//! Tracks the value that each node has for every key used in the script's commands.
 //!
 //! Only the HTML page shows these values, so they are recorded together with message deliveries.
 
@@ -14,7 +14,7 @@ const NODES_MAX: usize = 20;
 /// Longer values are truncated to this many characters.
 const LENGTH_MAX: usize = 24;
 
-/// The value of a key on one node, starting at a given time.
+/// The value of a key on one node, from a given time until the next sample.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeySample {
     pub at: Time,
@@ -42,8 +42,8 @@ pub(super) struct KeyWatch {
 }
 
 impl KeyWatch {
-    /// Adds a command's arguments as candidate keys, and drops earlier candidates that never
-    /// existed as keys.
+    /// Adds a command's arguments as candidate keys. Earlier candidates that turned out not to be
+    /// keys are dropped.
     pub(super) fn typed(&mut self, command: &str) {
         let Some(command) = command.strip_prefix("redis-cli") else { return };
         self.words.retain(|word| word.is_key);

@@ -20,8 +20,8 @@ use sim_store::time::{EventId, Span, Time};
 /// segment after 200 ms.
 const LATE: Span = Span::millis(150);
 
-/// The maximum gap between a message and the notice about it. Either may be delayed by a write to
-/// disk.
+/// The maximum time between a message and the corresponding notice. Either one may be delayed by a
+/// disk write.
 const MAX_SAVE_DELAY: Span = Span::millis(100);
 
 /// A ping that is unanswered for longer than this is recorded as [`Unanswered`].
@@ -115,8 +115,9 @@ impl Deliveries {
         self.late.get(&event).copied()
     }
 
-    /// Returns the nodes that received, on time, the messages of this kind that `from` sent at
-    /// about `at`. Returns `None` if they may still have been in flight when the run ended.
+    /// Returns the nodes that received a broadcast on time. The broadcast is identified by its
+    /// sender, its message type and its approximate send time. Returns `None` if the messages may
+    /// still have been in flight when the run ended.
     #[must_use]
     pub fn reached(&self, from: NodeNo, kind: MessageType, at: Time) -> Option<BTreeSet<NodeNo>> {
         let is_now = |sent: Time| sent <= at + MAX_SAVE_DELAY && at <= sent + MAX_SAVE_DELAY;
@@ -125,8 +126,8 @@ impl Deliveries {
         (at + self.late_threshold < self.ended).then(|| reached.collect())
     }
 
-    /// Returns whether the ping or the pong was lost when `node` flagged `about` as PFAIL during
-    /// `event`.
+    /// Returns which message was lost, the ping or the pong, when `node` flagged `about` as PFAIL
+    /// during `event`.
     #[must_use]
     pub fn lost_half(&self, event: EventId, node: NodeNo, about: NodeIx) -> Option<Half> {
         self.lost_halves.get(&(event, node, about)).copied()
@@ -138,13 +139,13 @@ impl Deliveries {
         &self.missed
     }
 
-    /// Returns the periods of unanswered pings, ordered by their end.
+    /// Returns the periods during which pings went unanswered, ordered by end time.
     #[must_use]
     pub fn silences(&self) -> &[Unanswered] {
         &self.silences
     }
 
-    /// Ends the wait for a pong, and records it if it was long.
+    /// Stops waiting for a pong. If the wait exceeded `SILENCE`, it is recorded as `Unanswered`.
     fn answered(&mut self, (node, about): (NodeNo, NodeNo), to: Option<Time>, now: Time) {
         let Some(PendingPings { since: from, .. }) = self.pings.remove(&(node, about)) else {
             return;
@@ -162,8 +163,8 @@ impl Deliveries {
         self.in_flight.entry((link, event)).or_default().push(message);
     }
 
-    /// Removes the oldest in-flight message of a kind on a link, optionally restricted to one
-    /// sending event.
+    /// Removes the oldest in-flight message of the given type from a link. If `event` is set, only
+    /// messages sent during that event are considered.
     fn take(
         &mut self,
         link: LinkId,
@@ -216,7 +217,7 @@ impl Deliveries {
         self.missed.extend(failing.into_iter().map(report));
     }
 
-    /// Finishes the record at the end of the run, counting overdue messages as lost.
+    /// Finishes recording at the end of the run. Overdue messages are counted as lost.
     pub(super) fn end(&mut self, now: Time) {
         self.ended = now;
         let rest = std::mem::take(&mut self.in_flight).into_values().flatten();

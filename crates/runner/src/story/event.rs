@@ -50,7 +50,7 @@ pub enum Act {
 }
 
 impl StoryEvent {
-    /// Returns true unless the event only updates a node's view of the cluster.
+    /// Returns false if the event only updates a node's view of the cluster.
     #[must_use]
     pub fn matters(&self) -> bool {
         !matches!(self.act, Act::Notice(_, notice) if notice.is_view_notice())
@@ -58,7 +58,8 @@ impl StoryEvent {
 }
 
 impl Act {
-    /// Converts an observer record into an event, if it is of a kind that stories keep.
+    /// Converts an observer record into an event. Returns `None` for record types that a `Story`
+    /// does not store.
     pub(crate) fn of(what: &RecordPayload<'_>) -> Option<Act> {
         Some(match *what {
             RecordPayload::Fault(fault) => Act::Fault(fault.clone()),

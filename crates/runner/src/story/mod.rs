@@ -1,10 +1,10 @@
 //! The structured history of a run, from which timelines and explanations are built.
 //!
-//! A [`Story`] combines the notices that the world sends to its
-//! [observers](sim_engine::world::observe) with the script's commands. Each event has a time, a
-//! node and the evidence behind the decision. The history is analysed after the run, so a
-//! description can use hindsight, such as which failure reports made the quorum and which votes
-//! decided an election.
+//! A [`Story`] combines the script's commands with the notices that the world sends to its
+//! [observers](sim_engine::world::observe). Each event records a time, a node and the evidence that
+//! the node acted on. The history is analysed after the run, so descriptions can use information
+//! from later events. For example, they can state which failure reports completed the quorum and
+//! which votes decided an election.
 //!
 //! *Architecture invariant:* this module never parses log lines, and recording does not change the
 //! run. Layout, colours and files belong to the reports.
@@ -63,7 +63,7 @@ pub struct Story<'a> {
     pub changes: Vec<Change>,
     /// The invariant violations, if invariants were checked.
     pub breaches: Vec<Violation>,
-    /// The fate of each message, if deliveries were recorded.
+    /// The delivery status of each message, if deliveries were recorded.
     pub deliveries: Deliveries,
     /// The value history of the keys that the script's commands mention, if deliveries were
     /// recorded.
@@ -83,7 +83,7 @@ pub struct Story<'a> {
 pub struct RecordingOptions {
     /// A condition whose changes are recorded.
     pub condition: Option<Condition>,
-    /// An inquiry whose changes in outcome are recorded.
+    /// A query to poll. Each change in its result is recorded.
     pub reply: Option<ClientQuery>,
     /// Whether to record rejected commands.
     pub refusals: bool,

@@ -1,7 +1,7 @@
-//! Splits a timeline into moments for animated playback.
+//! Splits a timeline into a sequence of `Moment`s for animated playback.
 //!
-//! A timeline row summarises what several nodes do in succession. A moment uses the same wording,
-//! but covers only the part of the row that has happened so far.
+//! A timeline row summarises a series of actions by several nodes. A `Moment` uses the same wording
+//! as its row, but describes only the actions that have happened so far.
 
 use crate::story::narration::{Names, count, verb};
 use crate::story::timeline::annotations::Hindsight;
@@ -13,7 +13,7 @@ use crate::story::{Causes, Story};
 use sim_engine::world::Fault;
 use sim_store::time::{Span, Time};
 
-/// Events of the same row that are at most this far apart form one moment.
+/// Events in the same row are merged into one `Moment` if they are at most this far apart.
 const MERGE_WINDOW: Span = Span::millis(50);
 /// The merge window for clusters with more than [`SMALL_CLUSTER_MAX`] nodes, where similar events are much more
 /// frequent.
@@ -30,7 +30,8 @@ pub struct Moment {
     pub because: Option<(Time, String)>,
     /// A short label, if this is a key event.
     pub name: Option<&'static str>,
-    /// The earlier versions of the description while the group was still growing, with their times.
+    /// Earlier versions of the description, with their times. The description changes as events are
+    /// added to the group.
     pub before: Vec<(Time, String)>,
 }
 
@@ -46,7 +47,7 @@ impl Moment {
     }
 }
 
-/// A moment that may still absorb further events.
+/// A `Moment` to which more events may still be added.
 struct OpenMoment {
     moment: Moment,
     /// The index of the timeline row that the moment belongs to.
@@ -67,7 +68,7 @@ pub fn moments(story: &Story<'_>) -> Vec<Moment> {
     let mut found: Vec<OpenMoment> = Vec::new();
     for (number, event) in story.turns.iter().enumerate() {
         builder.push(number, event);
-        // An event that is not described is attached to the last row as a background event.
+        // Events without a description are attached to the last row as background events.
         let is_background = builder.drafts.last().is_none_or(|last| {
             last.events.last() == Some(&number) && last.described.last() != Some(&number)
         });
@@ -147,8 +148,8 @@ fn name(content: &RowContent) -> Option<&'static str> {
 const FIRST_SUSPICION: &str = "first PFAIL";
 const SLOTS_MOVE: &str = "slots move";
 
-/// Keeps only the first PFAIL label and the first slot-move label after each external action,
-/// because both come in long series.
+/// Removes repeated PFAIL and slot migration labels, which tend to occur in long runs. Only the
+/// first label of each kind is kept after each external action.
 fn only_first_suspicions(moments: &mut [Moment]) {
     let mut seen: Vec<&str> = Vec::new();
     for moment in moments {
@@ -166,7 +167,7 @@ fn only_first_suspicions(moments: &mut [Moment]) {
     }
 }
 
-/// Returns a moment for each event that lost acknowledged writes.
+/// Returns a `Moment` for each event that caused acknowledged writes to be lost.
 fn losses(story: &Story<'_>, names: &Names, zero: Time) -> Vec<Moment> {
     let events = story.workloads.iter().flat_map(|summary| &summary.events);
     let lost = events.filter(|event| event.lost > 0 && event.at >= zero);

@@ -137,8 +137,8 @@ impl<'s> Playback<'s> {
         }
     }
 
-    /// Records why a process stopped responding. The first reason is kept, unless it was only a
-    /// pause.
+    /// Records why a process stopped responding. An existing reason is only overwritten if it is
+    /// "paused".
     fn ends(&mut self, node: NodeNo, how: &'static str) {
         match self.down.get_mut(&node) {
             Some(before) if *before == "paused" => *before = how,
@@ -178,7 +178,7 @@ impl<'s> Playback<'s> {
         self.view.node(node)
     }
 
-    /// Returns why a node is not responding, or `None` if it is.
+    /// Returns the reason why a node is not responding, or `None` if the node is responsive.
     #[must_use]
     pub fn down_reason(&self, node: NodeNo) -> Option<&'static str> {
         let is_responsive = self.node(node).is_responsive();
@@ -227,8 +227,8 @@ impl<'s> Playback<'s> {
         failure_flags
     }
 
-    /// Returns the number of masters that `node` knows to consider `about` failing, and the quorum
-    /// needed to mark it as FAIL.
+    /// Returns two numbers: how many masters consider `about` to be failing, as far as `node`
+    /// knows, and the quorum needed to mark it as FAIL.
     #[must_use]
     pub fn failure_reports(&self, node: NodeNo, about: NodeNo) -> (u32, u32) {
         let node_view = self.node(node);
@@ -241,8 +241,8 @@ impl<'s> Playback<'s> {
         (all.len() as u32, majority(voters.len() as u32))
     }
 
-    /// Returns the oldest unanswered ping that has not yet led to PFAIL, as its sender, receiver
-    /// and send time.
+    /// Returns the sender, receiver and send time of the oldest unanswered ping that has not yet
+    /// resulted in PFAIL.
     #[must_use]
     pub fn longest_wait(&self) -> Option<(NodeNo, NodeNo, Time)> {
         let silences = self.story.deliveries.silences().iter();
@@ -301,8 +301,8 @@ impl<'s> Playback<'s> {
         })
     }
 
-    /// Returns true if two nodes of a shard serve the same slots. In such a split brain, the writes
-    /// to one of them will be lost.
+    /// Returns true if two nodes in a shard serve the same slots. This is a split brain, and the
+    /// writes to one of the two nodes will be lost.
     #[must_use]
     pub fn is_served_twice(&self, shard: &Shard) -> bool {
         let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());

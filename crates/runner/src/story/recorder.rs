@@ -20,7 +20,7 @@ use sim_scenario::plan::Plan;
 use sim_store::id::{GroupIx, Ids, NodeId, NodeIx};
 use sim_store::time::{EventId, Span, Time};
 
-/// The polling interval for a watched inquiry, which matches that of `wait until`.
+/// The polling interval for a watched query. It is the same interval that `wait until` uses.
 const PERIOD: Span = Span::millis(100);
 
 /// An observer that collects the events of a run.
@@ -56,8 +56,8 @@ impl Recorder {
         Recorder { awaited, refusals, watch, ..Recorder::default() }
     }
 
-    /// Returns true once recording has started: the pre-formed cluster is healthy, or a fault or
-    /// command has occurred.
+    /// Returns true if recording has started. Recording starts when the pre-formed cluster becomes
+    /// healthy, or at the first fault or command.
     fn has_begun(&mut self, act: &Act) -> bool {
         if self.awaited > 0 && matches!(act, Act::Fault(_) | Act::Typed(_)) {
             self.awaited = 0;
@@ -94,8 +94,8 @@ impl Recorder {
         });
     }
 
-    /// Records a command. Later events are attributed to it only if it is a redis-cli, since no
-    /// other command affects nodes.
+    /// Records a command. Subsequent events are only attributed to redis-cli commands, because
+    /// other commands cannot affect the nodes.
     fn typed(&mut self, at: Time, text: &str) {
         self.keep_from_outside(at, Act::Typed(text.to_owned()));
         let last = self.events.len().checked_sub(1);
@@ -197,11 +197,11 @@ pub(super) struct ScriptRecorder<'s> {
     pub(super) recorder: Rc<RefCell<Recorder>>,
     pub(super) sink: &'s mut dyn Sink,
     pub(super) plan: &'s Plan,
-    /// The condition or inquiry to watch.
+    /// The condition or query to watch.
     pub(super) recording: &'s RecordingOptions,
-    /// The time at which the inquiry was last polled.
+    /// The time at which the query was last polled.
     pub(super) last_queried: Option<Time>,
-    /// The changes in the watched condition or inquiry.
+    /// The changes in the result of the watched condition or query.
     pub(super) changes: Vec<Change>,
     /// Samples the keys that commands mention, if enabled.
     pub(super) keys: Option<KeyWatch>,

@@ -12,7 +12,8 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, World};
 use sim_store::time::{Span, Time};
 
-/// Stale addresses are usually corrected within this time, so shorter episodes are not reported.
+/// Stale addresses are usually corrected within this time, so they are only reported if they
+/// persist for longer.
 const GRACE_PERIOD: Span = Span::secs(1);
 /// The interval between scans of the node tables.
 const PERIOD: Span = Span::millis(100);
@@ -25,10 +26,10 @@ type AtOldAddress = Option<NodeNo>;
 pub(super) struct AddressWatch {
     /// The initial address of each node.
     first: Vec<SocketAddr>,
-    /// Every address that each moved node has had.
+    /// The address history of each node that has moved.
     former: BTreeMap<NodeNo, BTreeSet<SocketAddr>>,
-    /// For each node and peer with a stale address: the start time, the address's current occupant,
-    /// and whether it has been reported.
+    /// The stale addresses, keyed by node and peer. Each value holds the time at which the address
+    /// became stale, the node that now has the address, and whether the problem has been reported.
     stale: BTreeMap<(NodeNo, NodeNo), (Time, AtOldAddress, bool)>,
     last_scan: Time,
 }

@@ -17,13 +17,14 @@ pub(super) enum Measurable {
     Action(MeasuredAction, Option<NodeNo>),
     /// A state change on a node, with the peer that it concerns, if any.
     NodeChange(NodeChange, NodeNo, Option<NodeIx>),
-    /// An unnamed change that may still complete a condition over all nodes.
+    /// Any other change. It may still cause a condition on all nodes to become true.
     Other,
 }
 
 pub(super) type Changes = SmallVec<[Measurable; 2]>;
 
-/// Returns the changes that a record represents, given the view before it.
+/// Returns the changes that a record represents. `before` is the state of the cluster before the
+/// record.
 pub(super) fn changes(before: &View, what: &RecordPayload<'_>) -> Changes {
     match *what {
         // After a clean shutdown there is no process left, so the power-off is not a crash.
@@ -64,7 +65,7 @@ fn of_fault(fault: &Fault) -> Changes {
             smallvec![Measurable::Action(MeasuredAction::Partition, None)]
         }
         Fault::Heal => smallvec![Measurable::Action(MeasuredAction::Heal, None)],
-        // These faults are either not measured or are seen through a later record, such as
+        // These faults are either not measured or are detected from a later record, such as
         // `Crashed`.
         Fault::Start(_)
         | Fault::Crash(_)
@@ -92,7 +93,7 @@ fn of_notice(before: &View, node: NodeNo, notice: Notice) -> Changes {
     let change = |change, about| Measurable::NodeChange(change, node, about);
     match notice {
         Notice::Pfail { about, .. } => smallvec![change(NodeChange::Pfail, Some(about))],
-        // A FAIL without an earlier PFAIL counts as both.
+        // If a peer is marked as FAIL without being flagged as PFAIL first, report both changes.
         Notice::Fail { about, .. } if !before.node(node).suspects(about) => {
             smallvec![change(NodeChange::Pfail, Some(about)), change(NodeChange::Fail, Some(about))]
         }
@@ -109,8 +110,8 @@ fn of_notice(before: &View, node: NodeNo, notice: Notice) -> Changes {
     }
 }
 
-/// Returns true if the change is currently in effect on a node. Nodes that are down are exempt, and
-/// so is the victim for changes that concern it.
+/// Returns true if the change is currently in effect on a node. Always returns true for a node that
+/// is down, and for the victim if the change is about the victim.
 pub(super) fn is_in_effect(
     view: &View,
     change: NodeChange,

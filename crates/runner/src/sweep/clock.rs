@@ -1,7 +1,7 @@
 //! The stopwatches of a run, one per time measure.
 //!
-//! This module alone defines when a measured event occurs. It relies only on the records that the
-//! world sends to observers.
+//! This is the only module that defines when a measured event occurs. It relies solely on the
+//! records that the world sends to observers.
 
 use crate::sweep::change::{Measurable, changes, is_in_effect, knows_all};
 use crate::sweep::event::{Event, MeasuredAction, Who};
@@ -41,7 +41,8 @@ impl Clocks {
         Clocks { view: View::default(), clocks: courses.map(Clock::new).collect() }
     }
 
-    /// Returns each stopwatch's duration, or `None` if it was not both started and stopped.
+    /// Returns the duration measured by each stopwatch, or `None` for a stopwatch that never
+    /// started or never stopped.
     pub(super) fn read(&self) -> Vec<Option<Span>> {
         self.clocks.iter().map(Clock::read).collect()
     }
@@ -90,8 +91,8 @@ impl Clock {
         self.victim = self.victim.or(found);
     }
 
-    /// Returns false if the measure names a victim and the change is an action on a different
-    /// target.
+    /// Returns true if the change may start the measurement. If the measure names a victim, an
+    /// action on any other node is ignored.
     fn may_start(&self, change: Measurable) -> bool {
         match (self.interval.victim, change) {
             (Victim::Node(node), Measurable::Action(_, done)) => done == Some(node),
@@ -125,9 +126,10 @@ impl Clock {
 #[derive(Debug)]
 struct EventWatch {
     event: Event,
-    /// True once any node has made the change. Only then can the event hold for all nodes.
+    /// True once at least one node has made the change. Until then, there is no need to check all
+    /// nodes.
     has_started: bool,
-    /// The node that failed the previous check, which is checked first next time.
+    /// The node that failed the previous check. The next check starts with this node.
     last_failed: NodeNo,
 }
 

@@ -16,7 +16,7 @@ use std::ops::ControlFlow;
 pub enum Count {
     /// A cluster-wide total.
     Total(Total),
-    /// A figure from the named workload's summary.
+    /// A statistic from the summary of the named workload.
     Workload(String, Figure),
 }
 

@@ -1,4 +1,4 @@
-//! The events that a measure can start or end at, and their syntax, such as `crash`, `fail last` or
+//! Defines and parses the events that start or end a measurement, such as `crash`, `fail last` or
 //! `ok by 7001`.
 
 use crate::sweep::measure::BadMeasure;
@@ -16,8 +16,8 @@ pub enum Event {
     Known,
 }
 
-/// An external action on the cluster. Actions that end or pause a process also determine the
-/// victim.
+/// An external action on the cluster. If the action stops or pauses a process, that node becomes
+/// the victim of the measurement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MeasuredAction {
     /// A process dies abruptly from SIGKILL, SIGSEGV or a power failure.
@@ -40,7 +40,7 @@ pub enum MeasuredAction {
     Heal,
     /// A node receives an admin command that changes the cluster.
     Command,
-    /// A node receives CLUSTER MEET. Measurement starts at the most recent one.
+    /// A node receives CLUSTER MEET. If there are several, the measurement starts at the last one.
     Meet,
 }
 
@@ -138,8 +138,8 @@ impl Event {
     }
 }
 
-/// Returns the action for a keyword if it ends or pauses a process, and can therefore name a
-/// victim.
+/// Returns the action for a keyword if the action stops or pauses a process. Only these actions can
+/// have a victim.
 pub(super) fn action_with_victim(word: &str) -> Option<MeasuredAction> {
     let action = ACTIONS.iter().find(|(known, _)| *known == word)?.1;
     let ends = [

@@ -1,5 +1,5 @@
-//! Parses measures. A measure is a count, or the time between two events given by name or as
-//! `FROM -> TO`.
+//! Parses measures. A measure is either a count or the time between two events. A time measure is
+//! specified by a predefined name or as `FROM -> TO`.
 
 use crate::sweep::count::{self, Count, Unit};
 use crate::sweep::event::{self, Event, MeasuredAction, Who};
@@ -45,7 +45,7 @@ pub enum Victim {
     First(MeasuredAction),
     /// A specific node.
     Node(NodeNo),
-    /// The first node that a peer flags or clears after the start event.
+    /// The first node whose failure flag is set or cleared by a peer after the start event.
     Suspect,
 }
 
@@ -116,7 +116,8 @@ impl Measure {
     /// per killed node.
     ///
     /// # Errors
-    /// Fails like [`Measure::parse`], or if no step targets a node with that action.
+    /// Returns an error in the same cases as [`Measure::parse`], or if no step applies that action
+    /// to a node.
     pub fn parse_all(text: &str, plan: &Plan) -> Result<Vec<Measure>, BadMeasure> {
         let Some(rest) = text.trim_start().strip_prefix("each ") else {
             return Ok(vec![Measure::parse(text, plan)?]);

@@ -96,7 +96,7 @@ impl Sweep<'_> {
         self.run_until(seed, true)
     }
 
-    /// Runs the scenario with one seed. With `ends_at_rest`, the run may stop early once the
+    /// Runs the scenario with one seed. If `ends_at_rest` is true, the run may stop early once the
     /// cluster is quiescent.
     fn run_until(&self, seed: Seed, ends_at_rest: bool) -> Run {
         self.run_paced(seed, ends_at_rest, None)

@@ -32,7 +32,7 @@ pub(super) fn missing_action_error(action: MeasuredAction) -> (&'static str, &'s
     }
 }
 
-/// A view of a plan's steps in terms of measured actions.
+/// A wrapper around a plan that finds the measurable actions in its steps.
 pub(super) struct MeasuredScript<'a> {
     pub(super) plan: &'a Plan,
 }

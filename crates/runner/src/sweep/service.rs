@@ -30,7 +30,7 @@ impl ServedTime {
         ServedTime { tracks_slots, ..ServedTime::default() }
     }
 
-    /// Accounts for the time up to `now`. The last call is at the end of the run.
+    /// Updates the totals up to `now`. This must be called one last time at the end of the run.
     pub(super) fn count_until(&mut self, now: Time) {
         let passed = now.since(self.since);
         self.since = now;

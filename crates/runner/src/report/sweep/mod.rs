@@ -281,8 +281,8 @@ fn listed(seeds: &[Seed]) -> String {
     format!("{} {word} {}{more}", seeds.len(), shown.join(" "))
 }
 
-/// Formats a value for the table. Times are in seconds with three decimals, since the protocol's
-/// resolution is a millisecond.
+/// Formats a value for the table. Times are shown in seconds with three decimal places, because the
+/// protocol has millisecond resolution.
 fn format_value(value: Span, unit: Unit) -> String {
     let value = value.as_micros();
     match unit {

@@ -44,7 +44,8 @@ impl VariedReport<'_> {
         }
         let failed = |results: &Results| results.failures().count();
         let failed = self.cases.iter().map(|(value, results)| (value, failed(results)));
-        // With no measures, the failure counts are the only result, so zero counts are shown too.
+        // If there are no measures, the failure counts are the only result, so show them even when
+        // they are zero.
         let is_all = first.measures.is_empty();
         let failed: Vec<_> = failed.filter(|(_, failed)| is_all || *failed > 0).collect();
         if !failed.is_empty() {

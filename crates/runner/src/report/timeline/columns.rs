@@ -33,8 +33,8 @@ pub(super) fn total_width(columns: &[TimelineColumn]) -> usize {
     columns.iter().map(|column| column.width + 1).sum()
 }
 
-/// Lays out the columns with at most `single_max` nodes shown individually. If not all nodes fit,
-/// only the shards involved in `lines` qualify.
+/// Lays out the columns, giving at most `single_max` nodes a column of their own. If there are more
+/// nodes than that, only the shards involved in `lines` get their own columns.
 fn with_single(single_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<TimelineColumn> {
     let nodes: usize = timeline.shards.iter().map(|shard| 1 + shard.replicas.len()).sum();
 
@@ -79,8 +79,10 @@ impl TimelineColumn {
         self.title.starts_with('+')
     }
 
-    /// Returns the text and style of this column's cell in a row. A shared column shows the most
-    /// significant cell, with a count unless all running nodes have it.
+    /// Returns the text and style of this column's cell in a row.
+    ///
+    /// A column shared by several nodes shows the most significant state among them. Unless all
+    /// running nodes are in that state, the cell also shows how many are.
     pub(super) fn text(&self, line: &Line) -> (String, Style) {
         let cells = self.nodes.iter().filter_map(|node| line.cells.get(node.index()).copied());
         let most = cells.clone().max().unwrap_or(Cell::Sign(NodeSymbol::Gone));
@@ -103,7 +105,7 @@ fn text(cell: Cell) -> String {
 }
 
 /// Returns the style of a cell. Cells use background colours because coloured text is unreadable in
-/// some terminal themes. Colour never carries information on its own.
+/// some terminal themes. No information is conveyed by colour alone.
 fn style(cell: Cell) -> Style {
     let fill = |text: AnsiColor, background: AnsiColor| text.on(background);
     match cell {

@@ -1,4 +1,4 @@
-//! Renders a timeline as a table, with a column per node and a described row per event.
+//! Renders a timeline as a table with one column per node and one row per event.
 
 mod columns;
 mod json;
@@ -26,8 +26,8 @@ const SHARE: usize = 6;
 const BLANK_LINE_GAP: Span = Span::secs(10);
 /// The maximum number of outages listed in the heading.
 const OUTAGES_MAX: usize = 3;
-/// Shorter outages are treated as negligible, because a master that is saving nodes.conf delays its
-/// replies too.
+/// Outages shorter than this are treated as negligible, because even a healthy master delays its
+/// replies while it saves nodes.conf.
 const NEGLIGIBLE_OUTAGE: Span = Span::millis(100);
 
 /// A printable timeline, optionally limited to a time range.

@@ -1,4 +1,5 @@
-//! Draws a timeline as SVG: a lane for each node and for each shard's service, and numbered key events.
+//! Draws a timeline as SVG. Each node has a lane, each shard has a lane that shows its
+//! availability, and key events are numbered.
 //!
 //! All coordinates are integers, so the file is the same on every machine.
 
@@ -83,7 +84,7 @@ enum LaneSubject<'t> {
 struct Lane<'t> {
     subject: LaneSubject<'t>,
     label: String,
-    /// The first pixel of each run of equal states.
+    /// The segments of the lane, each with its starting x coordinate and its state.
     segments: Vec<(u64, LaneState)>,
 }
 

@@ -1,4 +1,4 @@
-//! The interface between the interpreter and the nodes that it runs a scenario on.
+//! The interface between the interpreter and the simulated or real nodes.
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{ClusterView, InquiryResult, Observed, ScriptState, WaitGoal};
@@ -27,8 +27,8 @@ pub enum ScriptEvent<'a> {
     Completed(&'a PlannedStep),
     /// A step has ended, successfully or not.
     Left,
-    /// A fault's `for` duration has expired. Contains the filters of the messages that the fault
-    /// was holding.
+    /// A fault's `for` duration has expired. The filters match the messages that the fault was
+    /// holding back.
     Undone(&'a [MessageFilter]),
 }
 
@@ -45,7 +45,8 @@ pub trait Backend<'p> {
     fn script_mut(&mut self) -> &mut ScriptState;
     /// Reports an event of the run.
     fn emit(&mut self, what: RecordEvent) -> RunResult;
-    /// Reports the action of a timer, which can fire in the middle of a program's line of output.
+    /// Reports an event caused by a timer. A timer can fire while a program has printed only part
+    /// of a line.
     fn emit_from_timer(&mut self, what: RecordEvent) -> RunResult {
         self.emit(what)
     }
@@ -55,8 +56,8 @@ pub trait Backend<'p> {
     }
 
     fn now(&self) -> Time;
-    /// Returns true if time advances only in [`Backend::tick`]. A late step is then an error in the
-    /// scenario.
+    /// Returns true if time advances only in [`Backend::tick`]. With virtual time, a step that
+    /// misses its scheduled time is an error in the scenario.
     fn has_virtual_time(&self) -> bool;
     /// Advances time until the state may have changed. Returns false if `end` is reached first.
     fn tick(&mut self, end: Time) -> RunResult<bool>;
@@ -79,7 +80,8 @@ pub trait Backend<'p> {
     fn show_logs(&mut self, _nodes: &[NodeNo]) -> RunResult {
         Ok(())
     }
-    /// Returns a hint for a failed expectation, which overrides the condition's own hint.
+    /// Returns a hint for a failed expectation. This hint takes precedence over the condition's
+    /// default hint.
     fn explain_unmet(&self) -> Option<String> {
         None
     }
@@ -88,7 +90,7 @@ pub trait Backend<'p> {
         Ok(())
     }
 
-    /// Returns the current time and the paths that are cut.
+    /// Returns the current time and the network paths that are currently cut.
     fn network_state(&self) -> NetworkBaseline {
         NetworkBaseline::on(self.view().paths(), self.plan().nodes.len(), self.now())
     }
@@ -101,8 +103,8 @@ pub trait Backend<'p> {
             self.script().accept(self.plan(), fault.nodes().first().copied(), result)
         })
     }
-    /// Schedules the faults of a pattern. The pattern separates nodes that have different values in
-    /// `group_of`.
+    /// Schedules the faults of a partition pattern. Nodes with different values in `group_of` end
+    /// up in different partitions.
     fn schedule_pattern(&mut self, schedule: FaultPattern, group_of: Vec<usize>);
     /// Starts a node as soon as its current process has exited.
     fn start_when_down(&mut self, node: NodeNo);
@@ -120,17 +122,17 @@ pub trait Backend<'p> {
         false
     }
 
-    /// Returns the client transport for steps such as `send` and `listen`. It uses the scenario's
-    /// addresses.
+    /// Returns the client transport for steps such as `send` and `listen`. The transport takes node
+    /// addresses as they appear in the scenario.
     fn transport(&mut self) -> &mut dyn Transport;
-    /// Executes a read-only inquiry, without affecting the run if possible.
+    /// Executes a read-only query, without affecting the run if possible.
     fn query(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult>;
 
     /// Returns the output of `redis-server --version`.
     fn server_version(&self) -> String;
     /// Runs redis-cli until it exits or goes to the background, and sets [`ScriptState::output`].
     fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult;
-    /// Starts redis-cli for a timer, without waiting for it.
+    /// Starts redis-cli from a timer and does not wait for it to exit.
     fn spawn_redis_cli(&mut self, cli: &RedisCli) -> RunResult;
     /// Returns whether the background redis-cli is still running, or `None` if there is none.
     fn background_is_running(&self) -> Option<bool>;
@@ -149,12 +151,13 @@ pub trait Backend<'p> {
     fn stop_workload(&mut self, name: &str) -> RunResult;
     /// Audits the writes of a workload.
     fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>>;
-    /// Returns true if the sink uses the records. Otherwise, stopped workloads are not audited.
+    /// Returns true if the sink uses the records. If it does not, the audit of a stopped workload
+    /// is skipped.
     fn has_reader(&self) -> bool {
         true
     }
-    /// Returns true if workload summaries contain this figure. Expectations about unsupported
-    /// figures are skipped.
+    /// Returns true if this backend can report the given workload statistic. Expectations about
+    /// unsupported statistics are skipped.
     fn can_count(&self, _figure: Figure) -> bool {
         true
     }

@@ -166,8 +166,8 @@ impl StepClient {
         };
     }
 
-    /// Handles a refused connection by retrying on the seed node, which may know the slot's new
-    /// owner. Returns an error if the client gives up.
+    /// Handles a refused connection by retrying the command on the seed node, which may know the
+    /// slot's new owner. Returns an error if the command cannot be retried.
     fn refused(&mut self, net: &dyn Transport) -> Option<NoReply> {
         let call = self.call.as_mut()?;
         let closed = call.to;

@@ -19,8 +19,8 @@ pub(crate) struct WatchedCondition<'a> {
     condition: &'a Condition,
     /// The last command's output.
     output: &'a str,
-    /// The node that failed the previous evaluation. Checking it first usually avoids scanning a
-    /// large cluster.
+    /// The node on which the condition was false in the previous evaluation. Checking this node
+    /// first usually avoids scanning a large cluster.
     last_failed: NodeNo,
 }
 
@@ -49,7 +49,8 @@ impl<'a> WatchedCondition<'a> {
             Condition::All(parts) => parts.iter().all(|part| self.evaluate(view, part)),
             Condition::RangeOwner(first, last, owner) => {
                 let mut owns = |slot| self.evaluate(view, &Condition::SlotOwner(slot, *owner));
-                // A reshard moves slots in ascending order, so the last one usually decides.
+                // A reshard moves slots in ascending order, so checking the last slot first usually
+                // avoids a full scan.
                 owns(*last) && first.up_to(*last).all(owns)
             }
             Condition::EpochsDiffer => self.holds_on_all(view, |node, _| epochs_differ(view, node)),
@@ -92,8 +93,8 @@ impl<'a> WatchedCondition<'a> {
         }
     }
 
-    /// Returns true if at least one cluster member is running and `holds` accepts every running
-    /// member. The callback's second argument is true if the node's cluster state is ok.
+    /// Returns true if at least one cluster member is running and `holds` returns true for every
+    /// running member. The callback's second argument is true if the node's cluster state is `ok`.
     fn holds_on_all<V: ClusterView + ?Sized>(
         &mut self,
         view: &V,
@@ -117,14 +118,14 @@ impl<'a> WatchedCondition<'a> {
         }
     }
 
-    /// Describes the actual state, with a hint.
+    /// Describes the actual state for an error message, and adds a hint if one applies.
     pub(crate) fn found(&self, view: &dyn ClusterView) -> Observed {
         let hint = self.advice(view, self.condition);
         Observed { hint, ..Observed::found(&self.describe(view, self.condition)) }
     }
 
-    /// Explains a wait that took no time. Adds a warning if the cluster looks healthy only because
-    /// a failure has not been detected yet.
+    /// Explains why a wait returned immediately. Adds a warning if the cluster looks healthy only
+    /// because a failure has not been detected yet.
     pub(crate) fn already(&self, view: &dyn ClusterView) -> String {
         let is_about_health = match self.condition {
             Condition::Cluster(State::Ok) | Condition::State(_, State::Ok) => true,
@@ -181,14 +182,15 @@ impl<'a> WatchedCondition<'a> {
         }
     }
 
-    /// Returns the first false part of a compound condition.
+    /// Returns the first subcondition that is false.
     fn unmet<'c>(&self, view: &dyn ClusterView, condition: &'c Condition) -> Option<&'c Condition> {
         parts(view, condition)
             .find(|part| !WatchedCondition::new(self.plan, part, self.output).holds(view))
     }
 }
 
-/// Returns the parts of a compound condition. `Every` skips nodes that are not running.
+/// Returns the subconditions of a compound condition. For `Every`, nodes that are not running are
+/// skipped.
 fn parts<'c>(
     view: &dyn ClusterView,
     condition: &'c Condition,
@@ -219,7 +221,7 @@ fn sees<V: ClusterView + ?Sized>(
         }
         _ => matches_sight(&peer, status),
     };
-    // Fast path: a lookup by ID avoids an iterator in code that runs after every event.
+    // Fast path: this code runs after every event, so try a lookup by ID before iterating.
     let is_found = match view.id(subject).and_then(|id| view.find(node, id)) {
         Some(peer) => matches(peer),
         None => entries_for(view, node, subject).any(matches),

@@ -23,7 +23,7 @@ impl dyn Backend<'_> + '_ {
         self.script().accept(self.plan(), fault.nodes().first().copied(), result)
     }
 
-    /// Injects the faults of a step, which are all of one kind.
+    /// Injects the faults of a step. All of the faults must be of the same kind.
     pub(super) fn inject_checked(&mut self, faults: &[Fault]) -> RunResult {
         match self.no_effect(faults) {
             Some((message, label)) => self.script().impossible(message, label),

@@ -49,7 +49,7 @@ use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::time::{Span, Time};
 use timers::Timers;
 
-/// The explanation for a wait that took no time.
+/// A note that explains why a wait returned immediately, or `None` if the wait took time.
 type Already = Option<String>;
 
 /// The interpreter's state, which is owned by the backend.
@@ -63,12 +63,12 @@ pub struct ScriptState {
     pub horizon: Time,
     /// The stop time that the user requested, if any.
     until: Option<Time>,
-    /// True while a foreground command owns the terminal. The output of other programs is buffered
-    /// meanwhile.
+    /// True while a foreground command owns the terminal. Output from other programs is buffered
+    /// during this time.
     pub(crate) terminal_is_taken: bool,
     pub(crate) timers: Timers,
     names: BTreeMap<String, BoundValue>,
-    /// The random stream for selectors such as `any master`.
+    /// The random number generator for selectors such as `any master`.
     choices: SmallStream,
     listeners: Vec<Subscriber>,
 }
@@ -116,7 +116,8 @@ impl ScriptState {
         self.impossible(&message, error.to_string())
     }
 
-    /// Returns true if reaching the horizon is a requested stop rather than a failure.
+    /// Returns true if the run's end time was requested by the user, in which case reaching it is
+    /// not a failure.
     pub(crate) fn stops_on_request(&self) -> bool {
         self.until == Some(self.horizon)
     }
@@ -178,7 +179,7 @@ impl dyn Backend<'_> + '_ {
         self.check_no_step_is_pending()
     }
 
-    /// Skips an impossible step, unless the script is strict.
+    /// Skips a step that cannot be executed, unless the script is in strict mode.
     fn skip_if_impossible(&mut self, outcome: RunResult, text: &str) -> RunResult {
         match outcome {
             Err(Halt::Failed(Ending::Impossible, why)) if !self.plan().strict => {

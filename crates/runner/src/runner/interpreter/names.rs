@@ -100,8 +100,8 @@ pub fn resolve(
             PlaceholderValue::Round => planned.round?.to_string(),
         })
     };
-    // Reject an ID that cannot be resolved. If it stayed as literal text, a check for its absence
-    // would wrongly pass.
+    // Reject a node ID placeholder that cannot be resolved. If the placeholder were left as literal
+    // text, a check that the ID is absent would pass incorrectly.
     let lines = planned.lines();
     for piece in lines.iter().flat_map(|line| template::pieces(line)) {
         if let TemplatePiece::Pair(_, braces) = piece

@@ -48,9 +48,11 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Executes a machine step and waits for it. `reboot` ends when the machines are off.
-    /// `restart … at` ends when the node accepts clients at its new address or, with `stays_down`,
-    /// when it has exited.
+    /// Executes a `reboot`, `restart … at` or `upgrade` step and waits for it to complete.
+    ///
+    /// `reboot` completes when the machines are off. `restart … at` completes when the node accepts
+    /// clients at its new address. If `stays_down` is set, it completes as soon as the node has
+    /// exited.
     pub(super) fn change_machine_and_wait(&mut self, step: &Step, stays_down: bool) -> RunResult {
         self.change_machine(step, stays_down)?;
         let nodes = match step {
@@ -65,8 +67,8 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Starts a process. If the old process is crashing, waits for it to exit. For a restart, stops
-    /// it first.
+    /// Starts a node's process. If the old process is crashing, this waits for it to exit. A
+    /// restart stops the old process first.
     pub(super) fn launch(&mut self, action: ProcessAction, node: NodeNo) -> RunResult {
         match self.status(node) {
             ProcessStatus::Crashing => self.wait_for_exit(node)?,

@@ -12,10 +12,10 @@ use sim_scenario::inquiry::{ClientQuery, QueryTarget};
 use sim_store::resp::{Args, Reply, args};
 use sim_store::time::{Span, Time};
 
-/// The interval at which `wait until` repeats an inquiry.
+/// The interval at which `wait until` repeats a query.
 const PERIOD: Span = Span::millis(100);
 
-/// The verdict on an inquiry. The error describes the unexpected reply.
+/// The result of checking a query's replies. The error describes the unexpected reply.
 pub type InquiryResult = Result<(), String>;
 
 impl dyn Backend<'_> + '_ {
@@ -66,7 +66,8 @@ impl dyn Backend<'_> + '_ {
         Err(self.timed_out(begin, deadline > end, Observed::found(&found)))
     }
 
-    /// Describes a missing reply, naming a target node that is not running if there is one.
+    /// Describes a missing reply. If one of the target nodes is not running, the description names
+    /// that node.
     pub fn describe_no_reply(&self, target: &QueryTarget) -> String {
         let nodes = self.target_nodes(target);
         let silent = nodes.iter().find(|&&node| self.status(node) != ProcessStatus::Running);
@@ -79,8 +80,8 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Sends an inquiry's command the requested number of times, stopping at the first unexpected
-    /// reply. Halts with `TimeUp` at the deadline.
+    /// Sends a query's command the requested number of times, stopping at the first unexpected
+    /// reply. Returns `Halt::TimeUp` if the deadline is reached.
     pub fn inquire(&mut self, inquiry: &ClientQuery, deadline: Time) -> RunResult<InquiryResult> {
         let nodes = self.target_nodes(&inquiry.asked);
         let follows = matches!(inquiry.asked, QueryTarget::Cluster(_));
@@ -109,7 +110,7 @@ impl dyn Backend<'_> + '_ {
         Ok(replies::conclude(inquiry, verdict))
     }
 
-    /// Returns the nodes that an inquiry is sent to.
+    /// Returns the nodes that a query is sent to.
     pub(super) fn target_nodes(&self, target_nodes: &QueryTarget) -> Vec<NodeNo> {
         match target_nodes {
             QueryTarget::Nodes(nodes) => nodes.clone(),

@@ -44,14 +44,15 @@ pub(crate) enum DownReason {
     Alone,
     /// No slot has an owner in the node's view.
     NoSlots,
-    /// The node is in a minority. Contains the reachable and total numbers of masters with slots.
+    /// The node is in a minority partition. Contains the number of reachable masters and the total
+    /// number of masters. Only masters with slots are counted.
     Minority(usize, usize),
     /// Masters have failed and have not been replaced. Contains their names and their total slot
     /// count.
     Failed(Vec<String>, u32),
     /// The number of slots without an owner.
     Unassigned(u16),
-    /// The cause has cleared, but the master is still waiting out its rejoin delay.
+    /// The original problem is resolved, but the master's rejoin delay has not elapsed yet.
     RejoinDelay,
 }
 
@@ -140,7 +141,7 @@ pub(crate) fn listed(names: &[String]) -> String {
     if names.len() <= NAMED_MAX { names.join(", ") } else { format!("{} nodes", names.len()) }
 }
 
-/// Returns a hint on how long failure detection takes.
+/// Returns a hint that explains how long failure detection takes.
 pub(crate) fn detection_hint(view: &dyn ClusterView, node: NodeNo) -> Option<String> {
     let timeout = human(view.node_timeout(node)?);
     Some(format!(

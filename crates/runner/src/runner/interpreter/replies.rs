@@ -1,4 +1,5 @@
-//! Checks command replies against the test of an inquiry, independently of the backend.
+//! Checks whether the replies to a query match the expected result. This code is shared by all
+//! backends.
 
 use sim_engine::admin::format;
 use sim_scenario::inquiry::{ClientQuery, ReplyCheck};
@@ -8,22 +9,23 @@ use sim_store::text::glob;
 
 /// The maximum number of characters of a reply to show in a message.
 const SHOWN_MAX: usize = 300;
-/// The number of replies to show when a negated inquiry fails.
+/// The number of replies to show when a negated query fails.
 const REPLIES_MAX: usize = 3;
 
-/// The reason why an inquiry failed.
+/// The reason why a query failed.
 pub(crate) enum Unmet {
-    /// A reply did not pass the test. Contains the actual reply.
+    /// A reply did not match the expected value. Contains the actual reply.
     Mismatch(String),
-    /// The reply or the requested INFO field is missing. This also fails a negated inquiry.
+    /// The reply or the requested INFO field is missing. This counts as a failure even if the query
+    /// is negated.
     Unanswered(String),
 }
 
-/// A node's name, and its reply or the reason why there is none.
+/// A node's name, paired with its reply or with the reason why it did not reply.
 pub(crate) type NamedReply = (String, Result<Reply, &'static str>);
 
-/// Checks the replies to repetition `n` of the command. If they pass and the inquiry is negated,
-/// returns them as text for the failure message.
+/// Checks the replies to the `n`th repetition of the command. If the replies match and the query is
+/// negated, they are returned as text for use in the failure message.
 pub(crate) fn check_replies(
     inquiry: &ClientQuery,
     replies: &[NamedReply],
@@ -37,7 +39,8 @@ pub(crate) fn check_replies(
             return Err(Unmet::Mismatch(format!("{name}: {}", shown(&text(reply)))));
         }
         let text = match (reply, &inquiry.test) {
-            // A pipe shows nil as an empty line, and a terminal as `(nil)`. Both spellings match.
+            // redis-cli prints nil as an empty line to a pipe and as `(nil)` to a terminal. Accept
+            // both forms.
             (Reply::Nil | Reply::NilArray, ReplyCheck::Equal(value)) if !value.at(n).is_empty() => {
                 "(nil)".to_owned()
             }
@@ -57,7 +60,7 @@ pub(crate) fn check_replies(
     Ok(inquiry.negated.then(|| replies.take(REPLIES_MAX).collect::<Vec<_>>().join("; ")))
 }
 
-/// Applies the inquiry's negation, if any, to a verdict. The error describes the actual replies.
+/// Inverts the result if the query is negated. The error describes the actual replies.
 pub(crate) fn conclude(
     inquiry: &ClientQuery,
     verdict: Result<Option<String>, Unmet>,

@@ -1,4 +1,4 @@
-//! Tests of timer semantics, on a fake backend that has only processes and a clock.
+//! Tests for timers. They use a fake backend that only models processes and a clock.
 
 use std::collections::BTreeSet;
 

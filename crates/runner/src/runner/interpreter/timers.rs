@@ -96,8 +96,8 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Schedules the end of a fault. `pause 7001 for 3s` counts from now, while
-    /// `crash 7001 before fsync for 3s` counts from the crash.
+    /// Schedules the end of a fault. The duration in `pause 7001 for 3s` starts immediately, while
+    /// the duration in `crash 7001 before fsync for 3s` starts when the node crashes.
     pub(super) fn schedule_undo(&mut self, step: &PlannedStep, undo: Vec<Fault>) {
         let Some(delay) = step.lasts else { return };
         let nodes = match &step.step {
@@ -127,7 +127,7 @@ impl dyn Backend<'_> + '_ {
                 index += 1;
                 continue;
             }
-            // A node that is still running had its crash point disarmed.
+            // If a node is still running at this point, its crash point must have been disarmed.
             let has_died = nodes.iter().any(|&node| self.status(node) == ProcessStatus::Down);
             let (now, timers) = (self.now(), &mut self.script_mut().timers);
             let AfterDeath { delay, timer, .. } = timers.after_deaths.remove(index);
@@ -203,8 +203,8 @@ impl dyn Backend<'_> + '_ {
         ))
     }
 
-    /// Fails if a step with `after` has not run by the end of the script. A pending `for` is
-    /// allowed.
+    /// Fails if a delayed step (`after`) has not run by the end of the script. It is not an error
+    /// if a fault's `for` duration has not expired yet.
     pub(super) fn check_no_step_is_pending(&mut self) -> RunResult {
         let mut timers = self.script().timers.queue.iter();
         let pending = timers.find(|(_, timer)| matches!(timer.action, TimerAction::Execute(_)));

@@ -42,7 +42,7 @@ pub trait ClusterView {
     fn status(&self, node: NodeNo) -> ProcessStatus;
     /// Returns a node's current address in the scenario.
     fn address(&self, node: NodeNo) -> SocketAddr;
-    /// Returns a node's ID, from its nodes.conf if it is down.
+    /// Returns a node's ID. If the node is down, the ID is read from its nodes.conf.
     fn id(&self, node: NodeNo) -> Option<NodeId>;
     /// Returns a node's `cluster-node-timeout`, if it has a process.
     fn node_timeout(&self, node: NodeNo) -> Option<Span>;
@@ -57,9 +57,9 @@ pub trait ClusterView {
     fn info(&self, node: NodeNo) -> Option<String>;
     /// Returns the number of entries in a node's table.
     fn known_nodes(&self, node: NodeNo) -> Option<usize>;
-    /// Returns the entry at an index of a node's table.
+    /// Returns the entry at `index` in a node's table.
     fn entry(&self, node: NodeNo, index: usize) -> Option<PeerEntry>;
-    /// Returns the entry with an ID.
+    /// Returns the entry with the given ID in a node's table.
     fn find(&self, node: NodeNo, id: NodeId) -> Option<PeerEntry> {
         peers(self, node).find(|peer| peer.id == id)
     }
@@ -69,14 +69,15 @@ pub trait ClusterView {
     }
     /// Returns the owner of a slot in a node's table.
     fn owner(&self, node: NodeNo, slot: Slot) -> Option<NodeId>;
-    /// Returns the maximal ranges of slots with one owner, in ascending order.
+    /// Returns the contiguous slot ranges and their owners, in ascending order. Adjacent ranges
+    /// with the same owner are merged.
     fn slot_ranges(&self, node: NodeNo) -> Vec<(Slot, Slot, NodeId)>;
 
     /// Returns true if a node's state is unknown because it does not reply.
     fn is_unresponsive(&self, _node: NodeNo) -> bool {
         false
     }
-    /// Returns true if a node's process runs and takes part in the cluster.
+    /// Returns true if a node's process is running and participating in the cluster.
     fn is_up(&self, node: NodeNo) -> bool {
         matches!(self.status(node), ProcessStatus::Running | ProcessStatus::Blocked)
     }
@@ -90,7 +91,8 @@ pub(crate) fn peers<V: ClusterView + ?Sized>(
     (0..).map_while(move |index| view.entry(node, index))
 }
 
-/// Returns the value of a line such as `cluster_state:ok`.
+/// Returns the value of the named field in INFO-style text, such as `ok` for the line
+/// `cluster_state:ok`.
 #[must_use]
 pub fn info_field<'t>(info: &'t str, name: &str) -> Option<&'t str> {
     info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))

@@ -12,8 +12,8 @@ use sim_store::time::{Span, Time};
 /// The condition that ends a `wait until` step.
 pub struct WaitGoal<'a> {
     condition: WatchedCondition<'a>,
-    /// The FAIL variant of a PFAIL condition. It also ends the wait, because a node can be marked
-    /// as FAIL without first being flagged as PFAIL.
+    /// When waiting for PFAIL, the equivalent condition for FAIL. This condition also ends the
+    /// wait, because a node can be marked as FAIL without first being flagged as PFAIL.
     failed: Option<WatchedCondition<'a>>,
 }
 
@@ -93,7 +93,7 @@ impl dyn Backend<'_> + '_ {
         Ok((self.now() == begin).then(|| "already exited".to_owned()))
     }
 
-    /// Returns the failure of a wait that has reached its own deadline, or the limit of the run.
+    /// Builds the error for a wait that has timed out or has reached the run's time limit.
     pub(super) fn timed_out(&self, begin: Time, at_limit: bool, found: Observed) -> Halt {
         let (waited, span) = (human(self.now().since(begin)), self.script().span.clone());
         let Observed { found, hint } = found;
@@ -118,7 +118,7 @@ impl dyn Backend<'_> + '_ {
         self.emit(RecordEvent::Met(text.to_owned()))
     }
 
-    /// Returns the failure of an expectation.
+    /// Builds the error for a failed expectation.
     pub(super) fn unmet(&self, Observed { found, hint }: Observed) -> Halt {
         let span = self.script().span.clone();
         let failure = Diagnostic::new("this expectation is not met", span, found);

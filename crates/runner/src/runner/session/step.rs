@@ -1,8 +1,10 @@
-//! Executes one step of a session, so that its caller can serve clients and cancel it in the meantime.
+//! Executes a single step of a session. The caller can serve clients or cancel the step while it is
+//! running.
 //!
-//! A [`RunningStep`] owns the run and calls a [`Pacer`] between events. The pacer lends the stage back to the session.
-//! Client actions that arrive then are queued for the next microsecond, exactly like those of a recording, so the
-//! live step and its replay see the same sequence of events.
+//! A [`RunningStep`] owns the state of the run and calls a [`Pacer`] between events. The pacer
+//! gives the session temporary access to the `Stage`. Client actions that arrive during the step
+//! are queued for the next microsecond, exactly like recorded actions. As a result, the live step
+//! and its replay see the same sequence of events.
 
 use std::ops::ControlFlow;
 
@@ -20,8 +22,8 @@ use sim_scenario::step::Step;
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
-/// The timeout of a `wait until` without `within`. A session's own limit of a year is too long to
-/// serve as one.
+/// The default timeout for a `wait until` step without `within`. The session's own time limit of
+/// one year is too long to be a useful timeout.
 pub const DEFAULT_WAIT: Span = Span::secs(300);
 
 /// A step that has been parsed and is ready to run. Its result must be passed to
@@ -36,9 +38,10 @@ pub struct RunningStep {
 }
 
 enum StepWork {
-    /// The step drives the run itself.
+    /// The step takes ownership of the run and advances it.
     InPlace(Box<Suspended>),
-    /// A read-only expectation is sent to a copy of the world, while the session keeps its run.
+    /// The step is a read-only expectation that runs on a clone of the `World`. The session keeps
+    /// ownership of the run.
     OnCopy(Box<(ClientQuery, World)>),
 }
 
@@ -54,8 +57,9 @@ pub struct FinishedStep {
 }
 
 impl RunningStep {
-    /// Returns true if the step only observes the cluster, so that the session can continue after
-    /// cancelling it. A scenario could not replay any other step partially and then continue.
+    /// Returns true if the session can continue after this step is cancelled. This is only the case
+    /// for steps that observe the cluster, because a scenario cannot replay any other step
+    /// partially.
     #[must_use]
     pub fn is_cancellable(&self) -> bool {
         matches!(self.work, StepWork::OnCopy(_))
@@ -65,7 +69,7 @@ impl RunningStep {
             )
     }
 
-    /// Executes the step until it ends or the pacer breaks.
+    /// Executes the step until it ends or the pacer cancels it.
     pub fn run(self, pacer: Pacer<'_>) -> FinishedStep {
         let is_cancellable = self.is_cancellable();
         let RunningStep { line, plan, step, number, begin, work } = self;
@@ -125,7 +129,7 @@ impl LiveSession<'_> {
         | Step::WaitHeard(_, limit @ None) = &mut step.step
         {
             *limit = Some(DEFAULT_WAIT);
-            // The bound is part of the recorded line, so a replay times out at the same moment.
+            // Add the timeout to the recorded line, so that a replay times out at the same moment.
             let within = format!(" within {}", human(DEFAULT_WAIT));
             line.push_str(&within);
             step.text.push_str(&within);
@@ -147,14 +151,14 @@ impl LiveSession<'_> {
         Ok(RunningStep { line, plan, step, number: self.number, begin, work })
     }
 
-    /// Returns true while a running step owns the run. Only that step advances virtual time then.
+    /// Returns true while a step is running. During that time, only the step advances virtual time.
     #[must_use]
     pub fn is_in_step(&self) -> bool {
         self.run.is_none()
     }
 
-    /// Lends the stage of a running step to the session, or takes it back. A pacer calls this before and after it
-    /// uses the session.
+    /// Swaps the running step's `Stage` into or out of the session. A pacer must call this once
+    /// before it uses the session and once afterwards.
     pub fn swap_stage(&mut self, stage: &mut Stage) {
         if self.is_in_step() {
             let empty = || Stage::new(Setup::new(self.plan.header.seed, Vec::new()));
@@ -162,10 +166,7 @@ impl LiveSession<'_> {
         }
     }
 
-    /// Takes the run back from a finished step and records the step.
-    ///
-    /// # Errors
-    /// Returns an error if the step failed or was cancelled.
+    /// Records a finished step and returns ownership of the run to the session.
     pub fn finish_step(&mut self, finished: FinishedStep) -> Result<StepResult, StepError> {
         let FinishedStep { line, step, begin, run, is_cancellable, output, outcome } = finished;
         let mut took = Span::ZERO;

@@ -173,7 +173,8 @@ fn replay(session: &LiveSession<'_>) -> (Ending, u64) {
     (summary.ending, summary.fingerprint)
 }
 
-/// Runs a step while a client increments a key after every `period` events. Cancels it after `events` events.
+/// Runs a step while a client increments a key once every `period` events. The step is cancelled
+/// after `events` events.
 fn step_with_client(
     session: &mut LiveSession<'_>,
     line: &str,

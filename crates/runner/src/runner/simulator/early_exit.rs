@@ -23,8 +23,8 @@ pub(crate) struct EarlyEnd {
     is_over: bool,
 }
 
-/// Returns the index from which the script only waits, or expects conditions that are stable in a
-/// quiescent cluster.
+/// Returns the index of the first step in the script's passive tail. All steps from there on either
+/// wait or check conditions that cannot change in a quiescent cluster.
 pub(crate) fn quiet_from(steps: &[PlannedStep]) -> usize {
     let is_quiet = |step: &PlannedStep| {
         step.after.is_none()
@@ -100,8 +100,8 @@ impl Runner<'_> {
         self.early_end.is_over
     }
 
-    /// Returns true if the cluster has stopped changing, healthy or not, so that the checker can
-    /// predict its verdict.
+    /// Returns true if the cluster has stopped changing, whether or not it is healthy. The
+    /// invariant checker can then determine the final result early.
     fn is_stalled(&self, judge: &mut InvariantChecker) -> bool {
         let longest_pause = self.stage.max_idle_interval() + judge.clock_rollback();
         self.stage.now().since(judge.last_event_at()) >= longest_pause

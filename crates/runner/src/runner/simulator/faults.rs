@@ -1,7 +1,7 @@
 //! Injects faults and checks that each one has an effect.
 //!
-//! A fault that never affects anything usually indicates a mistake in the scenario. In strict mode
-//! it fails the run when the fault or the script ends.
+//! A fault that never has any effect usually indicates a mistake in the scenario. In strict mode,
+//! the run fails as soon as such a fault ends, or at the end of the script.
 
 use crate::runner::record::Ending;
 use crate::runner::simulator::Runner;
@@ -19,7 +19,7 @@ use sim_store::time::{Time, Wall};
 /// A list of directed network paths.
 type DirectedPaths = Vec<(Site, Site)>;
 
-/// The faults that have yet to show an effect.
+/// The faults that have not had any effect yet.
 #[derive(Default)]
 pub(super) struct TrackedFaults {
     active: Vec<ActiveNetworkFault>,

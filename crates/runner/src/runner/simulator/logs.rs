@@ -32,9 +32,9 @@ struct KeptLog {
     last: String,
     /// The number of lines that `log` steps have already shown.
     shown: usize,
-    /// The index after the last `log` step for this node.
+    /// One past the index of the last `log` step for this node.
     news_until: usize,
-    /// The index after the last step that shows the whole log file.
+    /// One past the index of the last step that shows the whole log file.
     file_until: usize,
 }
 
@@ -64,8 +64,8 @@ impl Observer for LogStore {
 }
 
 impl LogStore {
-    /// Creates a store that retains the lines that `steps` will show. With `live`, it also queues
-    /// every new line.
+    /// Creates a store that retains the lines that `steps` will show. If `live` is true, every new
+    /// line is also queued for live output.
     pub(crate) fn new(nodes: usize, steps: &[PlannedStep], live: bool) -> LogStore {
         let mut logs: Vec<KeptLog> = std::iter::repeat_with(KeptLog::default).take(nodes).collect();
         for (index, step) in steps.iter().enumerate() {

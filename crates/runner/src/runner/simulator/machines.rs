@@ -9,7 +9,7 @@ use sim_engine::world::Fault;
 use sim_store::time::Span;
 
 impl Runner<'_> {
-    /// Stops a process, and moves the node to another address when it has exited.
+    /// Stops a node's process. Once the process has exited, the node is moved to a new address.
     pub(crate) fn begin_restart_at(
         &mut self,
         node: NodeNo,

@@ -1,4 +1,4 @@
-//! Ends a run that needs too much memory with a diagnostic instead of an abort.
+//! Reports an error when a run needs too much memory, instead of letting the process abort.
 
 use crate::runner::record::Ending;
 use crate::runner::simulator::Runner;
@@ -9,7 +9,7 @@ use sim_scenario::source::ByteSpan;
 
 /// The memory that a formed cluster needs for each pair of nodes: a node table entry and a bus link.
 const BYTES_PER_PAIR: u64 = 180;
-/// Smaller node tables are not worth a trial allocation.
+/// The trial allocation is skipped if the node tables need fewer bytes than this.
 const SMALL_TABLES: u64 = 64 << 20;
 
 impl Runner<'_> {
@@ -33,9 +33,10 @@ impl Runner<'_> {
         Halt::Failed(Ending::Impossible, diagnostic.hint(hint))
     }
 
-    /// Fails if this process cannot allocate the node tables of a formed cluster. The tables are
-    /// excluded from the memory budget because their size is known in advance and only the host
-    /// limits it.
+    /// Fails if this process cannot allocate the node tables of a pre-formed cluster.
+    ///
+    /// The tables do not count against the memory budget. Their size is known in advance and is
+    /// limited only by the host's memory.
     pub(crate) fn check_node_tables(&self) -> RunResult {
         let nodes = self.plan.formation.map_or(0, |formation| formation.nodes());
         let bytes = nodes * nodes * BYTES_PER_PAIR;
@@ -59,7 +60,8 @@ impl Runner<'_> {
         Err(Halt::Failed(Ending::Impossible, diagnostic.hint(hint)))
     }
 
-    /// Returns the position of the current step, or of the first one while the cluster starts.
+    /// Returns the source span of the current step. While the cluster is starting, returns the span
+    /// of the first step.
     fn step_span(&self) -> ByteSpan {
         let first = self.plan.steps.first().filter(|_| self.script.span.is_empty());
         first.map_or(&self.script.span, |step| &step.span).clone()

@@ -87,7 +87,8 @@ impl Suspended {
         Runner { logs, began, terminals, faults, ..Runner::on(stage, script, plan, options, sink) }
     }
 
-    /// Returns true if there is no timer and no redis-cli, so that the stage can advance without a runner.
+    /// Returns true if no timer or redis-cli process is pending. In that case, time can be advanced
+    /// without a `Runner`.
     pub(super) fn is_idle(&self) -> bool {
         let BackgroundTerminals { background, detached, .. } = &self.terminals;
         background.is_none() && detached.is_empty() && self.script.timers.is_empty()
@@ -152,7 +153,8 @@ impl<'a> Runner<'a> {
 
     pub(super) fn suspend(self) -> Suspended {
         let Runner { mut stage, script, logs, began, terminals, faults, .. } = self;
-        // A session outlives an exceeded memory budget: its clients get an error reply.
+        // Exceeding the memory budget does not end a session. Its clients get an error reply
+        // instead.
         stage.world.stop_at_memory_overrun(false);
         Suspended { stage, script, logs, began, terminals, faults }
     }

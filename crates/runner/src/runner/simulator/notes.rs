@@ -1,4 +1,5 @@
-//! Notes for results that are correct but surprise a newcomer, because the script did not wait for the cluster.
+//! Prints explanatory notes when a script does not wait for the cluster and gets a result that is
+//! correct but may surprise a new user.
 //!
 //! A note only reads the world, so it cannot change the run or its fingerprint.
 
@@ -47,7 +48,7 @@ impl Runner<'_> {
             _ => return,
         };
         self.recent.added.clear();
-        // A fault with `for` may be meant to end before it is detected.
+        // A temporary fault (one with `for`) may be intended to end before the cluster detects it.
         let is_permanent = step.lasts.is_none();
         let (step, at) = (step.text.clone(), self.stage.now());
         self.recent.fault =
@@ -124,8 +125,8 @@ impl Runner<'_> {
         self.emit_note(&note)
     }
 
-    /// Tracks a redis-cli that has just exited. If it failed, prints `join`, the note about an
-    /// unfinished join that was computed when it started.
+    /// Called after a redis-cli process exits. If the command failed, this prints `join`, a note
+    /// that a node was still joining the cluster when the command started.
     pub(crate) fn note_after(
         &mut self,
         cli: &RedisCli,

@@ -11,7 +11,7 @@ use sim_scenario::source::ByteSpan;
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
-/// A fault whose trigger has not been confirmed yet.
+/// A fault that is not yet known to have been triggered.
 pub(crate) struct PendingFault {
     /// The byte range of the fault's step in the scenario file.
     span: ByteSpan,
@@ -60,7 +60,8 @@ impl PendingEffect {
 }
 
 impl Runner<'_> {
-    /// Applies a fault to one node or path, and tracks the effect that it must have.
+    /// Applies a fault to one node or path, and registers a later check that the fault had an
+    /// effect.
     pub(crate) fn apply_tracked(&mut self, fault: &Fault) -> RunResult {
         let awaited = match *fault {
             Fault::Trap(filter, _) => PendingEffect::Message(filter),
@@ -139,8 +140,8 @@ impl Runner<'_> {
         self.faults.waiting.push(PendingFault { span, since, what });
     }
 
-    /// Stops tracking the selected faults, and fails if one had no effect. If a step targets
-    /// several nodes or paths, an effect on any of them is enough.
+    /// Stops tracking the selected faults, and fails if any of them had no effect. If a step
+    /// targets several nodes or paths, it only needs to affect one of them.
     pub(super) fn check_pending_faults(
         &mut self,
         which: impl Fn(PendingEffect) -> bool,

@@ -1,4 +1,4 @@
-//! Sends read-only inquiries to a copy of the world, so that they do not change the run.
+//! Runs read-only queries on a clone of the `World`, so that they do not affect the run.
 
 use crate::runner::interpreter::{InquiryResult, ScriptState};
 use crate::runner::record::Silence;
@@ -12,8 +12,8 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
-/// Sends an inquiry in a disposable copy of the world. Returns `None` if the pacer cancels it, and
-/// an error if the copy exceeds the memory budget.
+/// Runs a query on a throwaway clone of the `World`. Returns `None` if the pacer cancels the query,
+/// or an error if the clone exceeds the memory budget.
 pub(crate) fn in_copy(
     plan: &Plan,
     seed: Seed,

@@ -31,7 +31,7 @@ const ENDLESS_JOIN: &str = "redis-cli waits forever here; `heal` lets the nodes 
 #[derive(Default)]
 pub(super) struct BackgroundTerminals {
     pub(super) background: Option<Terminal>,
-    /// The processes started by timers that are still running.
+    /// The redis-cli processes that were started by timers and are still running.
     pub(super) detached: Vec<Terminal>,
     detached_count: u32,
     /// Timer records that are deferred until the current line of output ends.
@@ -48,8 +48,8 @@ pub(crate) struct Terminal {
     expects_abort: bool,
     /// The command-line arguments.
     words: Vec<String>,
-    /// The read position in the process's output: the index of the last chunk read, and its length
-    /// at the time.
+    /// The read position in the process's output. This is the index of the last chunk that was read
+    /// and the number of bytes read from that chunk.
     taken: (usize, usize),
     /// Output that has been read but not shown, because its line is incomplete.
     held_back: Vec<(TextSource, String)>,
@@ -60,7 +60,8 @@ pub(crate) struct Terminal {
 }
 
 impl Runner<'_> {
-    /// Runs redis-cli until it exits or, for a background job, until it needs no more input.
+    /// Runs redis-cli until it exits. A background job only runs until it has read all of its
+    /// input.
     pub(crate) fn redis_cli(&mut self, cli: &RedisCli) -> RunResult {
         self.pass(self.plan.header.start_up)?;
         let join = self.unfinished_join(cli);
@@ -114,8 +115,8 @@ impl Runner<'_> {
         }
     }
 
-    /// Types a line whenever redis-cli prompts for one, until it exits or needs no more input.
-    /// Returns the first line that it did not read.
+    /// Sends a line of input whenever redis-cli prompts for one, until redis-cli exits or needs no
+    /// more input. Returns the first input line that was not consumed, if any.
     fn interact<'c>(
         &mut self,
         cli: &'c RedisCli,
@@ -202,7 +203,7 @@ impl Runner<'_> {
         self.terminals.background.take().map_or(Ok(()), |terminal| self.conclude(terminal))
     }
 
-    /// Starts redis-cli for a timer, with all of its input.
+    /// Starts redis-cli from a timer and sends all of its input at once.
     pub(super) fn start_detached(&mut self, cli: &RedisCli) {
         let terminal =
             Terminal { job: Job::Beside(self.terminals.detached_count), ..self.open_terminal(cli) };
@@ -344,8 +345,8 @@ impl Runner<'_> {
         Halt::Failed(Ending::Unexpected, Diagnostic::new(message, terminal.span.clone(), label))
     }
 
-    /// Adds what redis-cli was waiting for to a time-limit error. `last` is the last line typed
-    /// into an interactive session.
+    /// Extends a time limit error with a description of what redis-cli was waiting for. `last` is
+    /// the last line typed into an interactive session.
     fn explain_time_limit(
         &self,
         halt: Halt,

@@ -1,4 +1,5 @@
-//! Advances virtual time: event by event, or in batches while nothing observes the events.
+//! Advances virtual time, either one event at a time or in batches if nothing needs to observe
+//! individual events.
 
 use crate::runner::interpreter::WatchedCondition;
 use crate::runner::simulator::Runner;
@@ -14,8 +15,8 @@ use sim_store::time::{Span, Time};
 /// How often progress is reported, in virtual time.
 const PROGRESS: Span = Span::millis(500);
 
-/// The number of node timeouts that a cluster starting with absent nodes is given to detect them
-/// and fail over.
+/// If a cluster starts with some nodes absent, it is given this many node timeouts to detect the
+/// missing nodes and fail over.
 const TIMEOUTS_TO_SETTLE: u64 = 4;
 
 impl Runner<'_> {
@@ -60,8 +61,10 @@ impl Runner<'_> {
         self.report_progress()
     }
 
-    /// Advances time until `done` returns true, or returns false at `time`. Unlike the
-    /// interpreter's method of the same name, this avoids a dynamic call per event.
+    /// Advances time until `done` returns true. Returns false if `time` is reached first.
+    ///
+    /// Unlike the interpreter's method of the same name, this method avoids dynamic dispatch on
+    /// every event.
     pub(crate) fn advance_until(
         &mut self,
         time: Time,
@@ -150,7 +153,7 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Returns the condition that every running node has marked all `absent` nodes as FAIL.
+    /// Builds a condition that holds once every running node has marked all `absent` nodes as FAIL.
     fn all_see_fail(&self, absent: &[NodeNo]) -> Condition {
         let sees = |node| {
             absent.iter().map(move |&down| (node, Condition::Sees(node, down, PeerStatus::Fail)))

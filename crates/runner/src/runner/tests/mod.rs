@@ -1,4 +1,5 @@
-//! Tests of the messages for waits that end immediately or time out, and of related step behaviour.
+//! Tests for the messages that are printed when a wait returns immediately or times out, and for
+//! related step behaviour.
 
 mod written;
 

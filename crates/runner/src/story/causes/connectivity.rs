@@ -1,4 +1,4 @@
-//! Finds the causes of lost and restored contact between two nodes.
+//! Determines why two nodes lost or regained contact with each other.
 
 use crate::story::Act;
 use crate::story::causes::Tracer;
@@ -16,8 +16,9 @@ enum PathEffect {
 }
 
 impl Tracer<'_> {
-    /// Returns why a node has received nothing from a peer since `since`. Prefers the earliest
-    /// fault that explains it fully, and falls back to the latest one that delays messages.
+    /// Returns the reason why a node has received nothing from a peer since `since`. The earliest
+    /// fault that fully explains the timeout is preferred. If there is none, the latest fault that
+    /// delays messages is used.
     pub(super) fn cause_of_timeout(&self, node: NodeNo, about: NodeNo, since: Time) -> Vec<usize> {
         let memory = &self.facts;
         let down =
@@ -64,8 +65,8 @@ impl Tracer<'_> {
         cut
     }
 
-    /// Returns the event with which a node first flagged a peer as PFAIL or FAIL in the current
-    /// episode.
+    /// Returns the event in which a node first flagged a peer as PFAIL or FAIL, ignoring flags that
+    /// have since been cleared.
     pub(super) fn first_failure_flag(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
         let memory = &self.facts;
         let since = memory.last(Fact::Cleared(node, about));
@@ -76,8 +77,9 @@ impl Tracer<'_> {
         lasting.min().or(failure_flags.last().copied()).into_iter().collect()
     }
 
-    /// Returns the recovery that let a node clear a peer's failure flag. If there is none, the peer
-    /// was only slow, and the flag itself is returned.
+    /// Returns the recovery event that allowed a node to clear a peer's failure flag. If there is
+    /// no such event, the peer was merely slow, and the event that set the flag is returned
+    /// instead.
     pub(super) fn cause_of_clearing(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
         let memory = &self.facts;
         let failure_flag =
@@ -107,7 +109,7 @@ impl Tracer<'_> {
         over.map_or(failure_flag, |over| vec![over])
     }
 
-    /// Returns why a process stalled.
+    /// Returns the cause of a process stall.
     pub(super) fn cause_of_stall(&self, node: NodeNo) -> Vec<usize> {
         let facts =
             [Fact::Sleep(node), Fact::Back(node), Fact::Degraded(node), Fact::AdminCommand(node)];

@@ -78,7 +78,8 @@ impl LatestFacts {
         self.latest.get(&fact).copied()
     }
 
-    /// Returns the single most recent event among the facts, if any.
+    /// Returns the most recent event that matches any of the facts. The result has at most one
+    /// element.
     pub(super) fn latest_of(&self, facts: impl IntoIterator<Item = Fact>) -> Vec<usize> {
         let events = facts.into_iter().filter_map(|fact| self.last(fact));
         events.max().into_iter().collect()
@@ -89,7 +90,7 @@ impl LatestFacts {
         facts.into_iter().filter_map(|fact| self.last(fact)).collect()
     }
 
-    /// Records an event. `view` is the state before it.
+    /// Records an event. `view` is the state of the cluster before the event.
     pub(super) fn remember(
         &mut self,
         story: &Story<'_>,

@@ -53,8 +53,8 @@ impl Tracer<'_> {
         }
     }
 
-    /// Returns why a replica started a failover: its master is marked as FAIL, or it received
-    /// CLUSTER FAILOVER.
+    /// Returns the reason why a replica started a failover. Either its master was marked as FAIL,
+    /// or the replica received CLUSTER FAILOVER.
     fn candidacy(&self, node: NodeNo) -> Vec<usize> {
         let node_view = self.view.node(node);
         let failed = self.master(node).filter(|&master| node_view.marks_failed(master));
@@ -68,8 +68,8 @@ impl Tracer<'_> {
         self.facts.last(Fact::AdminCommand(node)).filter(is_failover_command).into_iter().collect()
     }
 
-    /// Returns why a master is orphaned: it lost its last replica, or it has slots but never had
-    /// one.
+    /// Returns the reason why a master is orphaned. Either it lost its last replica, or it owns
+    /// slots and never had a replica.
     fn migration(&self, orphan: NodeIx) -> Vec<usize> {
         let lost = self.view.nodes().filter_map(|(other, node_view)| match node_view.role() {
             NodeRole::Replica(Some(master)) if master == orphan => Some(Fact::Gone(other)),

@@ -1,9 +1,9 @@
 //! Traces each event back to a fault, a command or a process start.
 //!
-//! Most causes come from the evidence in notices: the failure reports and votes that were counted,
-//! or the sender of a message. The others are inferred from the state at the time. For example, a
-//! peer times out because it is down or because the path to it is cut. A cause always precedes its
-//! effect.
+//! Most causes are taken directly from the notices, which list the failure reports and votes that
+//! were counted, or the sender of a message. The remaining causes are inferred from the state of
+//! the cluster at the time. For example, a peer times out because it is down or because the path to
+//! it is cut. A cause always precedes its effect.
 
 mod connectivity;
 mod facts;
@@ -89,8 +89,8 @@ impl Causes {
         lines.iter().enumerate().map(before).collect()
     }
 
-    /// Returns the earliest event in the causal history of `event` that has no cause and is not
-    /// external.
+    /// Finds a gap in the causal chain of `event`. Returns the earliest ancestor that has no known
+    /// cause and is not an external action.
     #[must_use]
     pub fn gap(&self, story: &Story<'_>, event: usize) -> Option<usize> {
         let is_gap = |at: &usize| self.because(*at).is_empty() && !story.turns[*at].is_external();
@@ -127,7 +127,8 @@ impl Tracer<'_> {
     }
 
     fn causes(&self, event: &StoryEvent) -> Vec<usize> {
-        // Do not blame the running command if a fault hit the node at the same moment.
+        // If a fault hit the node at the same moment, do not attribute the event to the running
+        // command.
         if let Some(typed) = event.typed.filter(|_| !self.coincides_with_fault(event)) {
             return vec![typed];
         }
@@ -142,7 +143,7 @@ impl Tracer<'_> {
             }
             Act::Crashed(node) => self.cause_of_exit(node, None),
             Act::Ended(node, exit) => self.cause_of_exit(node, exit),
-            // State loaded from disk is caused by the process start.
+            // The cause of any state loaded from disk is the start of the process.
             Act::Notice(node, _) if event.is_found => self.facts.each_of([Fact::Back(node)]),
             Act::Notice(node, notice) => self.of_notice(event, node, notice),
         }
@@ -155,8 +156,8 @@ impl Tracer<'_> {
         event.act.ends_or_begins() && struck.is_some_and(|at| self.story.turns[at].at == event.at)
     }
 
-    /// Returns the cause of a process exit: a crash, a fault since its start, an armed crash point,
-    /// or a fatal problem with its files.
+    /// Returns the cause of a process exit. This can be a crash, a fault injected since the process
+    /// started, an armed crash point or a fatal problem with the node's files.
     fn cause_of_exit(&self, node: NodeNo, exit: Option<Exit>) -> Vec<usize> {
         let memory = &self.facts;
         let crash = memory.last(Fact::Gone(node)).filter(|_| !self.view.node(node).is_responsive());
@@ -216,7 +217,8 @@ impl Tracer<'_> {
         }
     }
 
-    /// Returns the PFAIL or FAIL event behind a failure flag that the node learned from a peer.
+    /// Returns the original PFAIL or FAIL event for a failure flag that the node learned from a
+    /// peer.
     fn cause_of_learned_failure(
         &self,
         event: &StoryEvent,

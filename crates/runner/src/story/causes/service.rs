@@ -8,7 +8,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::{Coverage, NodeRole};
 
 impl Tracer<'_> {
-    /// Returns why a node entered `cluster_state:fail`.
+    /// Returns the reason why a node entered `cluster_state:fail`.
     pub(super) fn cause_of_state_fail(
         &self,
         event: &StoryEvent,
@@ -42,8 +42,8 @@ impl Tracer<'_> {
         )
     }
 
-    /// Returns the recovery that let a node return to `cluster_state:ok`. If there is none, the
-    /// node was only waiting out a delay.
+    /// Returns the recovery event that allowed a node to return to `cluster_state:ok`. If there is
+    /// no such event, the node was just waiting for a delay to expire.
     pub(super) fn cause_of_state_ok(&self, node: NodeNo) -> Vec<usize> {
         let memory = &self.facts;
         let before = memory.last(Fact::State(node));

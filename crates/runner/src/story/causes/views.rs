@@ -26,7 +26,7 @@ impl Tracer<'_> {
             Notice::Role { of, role: NodeRole::Replica(_) }
                 if self.find(of) == Some(node) && memory.last(Fact::Replaced(of)).is_some() =>
             {
-                // A returning master learns of the failover only once it is back.
+                // A failed master only learns about the failover after it comes back.
                 memory.each_of([Fact::Replaced(of), Fact::Back(node)])
             }
             Notice::Role { of, .. } | Notice::ConfigEpoch { of, .. } => {
@@ -84,14 +84,16 @@ impl Tracer<'_> {
         }
     }
 
-    /// Returns the start of a slot migration, unless the node has received an admin command since.
+    /// Returns the event that started a slot migration, unless the node has received an admin
+    /// command since then.
     fn migration_begun(&self, node: NodeNo, from: NodeIx, to: NodeIx) -> Option<usize> {
         let begun = self.facts.last(Fact::Migration(from, to));
         begun.filter(|&begun| self.facts.last(Fact::AdminCommand(node)).is_none_or(|at| at < begun))
     }
 
-    /// Returns why a slot migration failed, from the view of one participant: a command cancelled
-    /// it, a participant was replaced, or the two lost contact.
+    /// Returns the reason why a slot migration failed, as seen by `node`. A migration fails if a
+    /// command cancels it, if the source or target is failed over, or if the two nodes lose
+    /// contact.
     fn end_of_migration(&self, node: NodeNo, from: NodeIx, to: NodeIx) -> Vec<usize> {
         let Some(begun) = self.facts.last(Fact::Migration(from, to)) else { return Vec::new() };
         let ends = [from, to].map(|end| self.find(end));
@@ -118,8 +120,8 @@ impl Tracer<'_> {
         found
     }
 
-    /// Returns why a node changed its view of a peer: either an admin command, or a change that the
-    /// peer announced.
+    /// Returns the reason why a node changed its view of a peer. This is either an admin command or
+    /// a change that the peer announced.
     fn cause_of_update(&self, event: &StoryEvent, node: NodeNo, of: Option<NodeNo>) -> Vec<usize> {
         let memory = &self.facts;
         let is_order = |&at: &usize| {

@@ -17,12 +17,13 @@ use sim_store::time::{EventId, Time};
 /// The results of a first pass over a story. Events are identified by their indices.
 #[derive(Debug, Default)]
 pub(in crate::story) struct Hindsight {
-    /// The first fault or effective command after the cluster began serving.
+    /// The first fault or state-changing command after the cluster started serving clients.
     pub(in crate::story) first: usize,
-    /// The failure reports that counted towards the first FAIL of a master, each with the quorum.
+    /// The failure reports that counted towards first marking a master as FAIL. The value is the
+    /// required quorum.
     pub(super) counted: BTreeMap<usize, u32>,
-    /// The events that first marked a master as FAIL. The value is true if the triggering report
-    /// had been received before.
+    /// The events in which a master was first marked as FAIL. The value is true if the triggering
+    /// failure report was a repeat of an earlier report.
     pub(super) deciding: BTreeMap<usize, bool>,
     /// The simulation events in which replicas were promoted.
     pub(super) promotions: BTreeSet<EventId>,

@@ -37,7 +37,8 @@ pub(in crate::story) struct Draft {
     pub(in crate::story) content: RowContent,
     /// The indices of the events that the row describes.
     pub(in crate::story) described: Vec<usize>,
-    /// The described events plus the background events that occurred before the next row.
+    /// The indices of the events that the row describes, plus those of any background events before
+    /// the next row.
     pub(in crate::story) events: Vec<usize>,
 }
 
@@ -61,7 +62,7 @@ pub(in crate::story) struct TimelineBuilder<'s> {
     /// shown only once.
     failed_migrations: BTreeSet<(NodeIx, NodeIx)>,
     cuts: Cuts,
-    /// If set, restricts the rows to these events and includes even those that are normally
+    /// If set, rows are built from exactly these events, including events that would normally be
     /// omitted.
     pub(super) only: Option<&'s BTreeSet<usize>>,
     /// Maps each promoted replica to its former master. The slot changes arrive as separate notices
@@ -188,7 +189,7 @@ impl<'s> TimelineBuilder<'s> {
             return Some(RowContent::Disturbed(vec![Fault::Heal]));
         }
         match *fault {
-            // The resulting process start or exit gets the row instead.
+            // These faults get no row. The resulting process start or exit is shown instead.
             Fault::Start(_)
             | Fault::Kill(_)
             | Fault::Crash(_)

@@ -1,5 +1,5 @@
-//! The cells of a timeline row: a word if the node acts in that row, otherwise a symbol for its
-//! status.
+//! The cells of a timeline row. A cell shows a word if the node acts in that row, and a status
+//! symbol otherwise.
 
 use std::collections::BTreeSet;
 
@@ -81,8 +81,8 @@ pub enum Cell {
 }
 
 impl Activity {
-    /// Returns true for significant actions that few nodes take. Such nodes get their own column
-    /// even in a large cluster.
+    /// Returns true if this is a significant action that only a few nodes take. Nodes that take
+    /// such an action get their own column even in a large cluster.
     #[must_use]
     pub fn is_leading(self) -> bool {
         self >= Activity::Holds || self == Activity::Replica
@@ -122,8 +122,8 @@ impl Activity {
 }
 
 impl NodeSymbol {
-    /// Returns a node's status. Only failures of the peers in `shown_failures`, which the timeline mentions,
-    /// are considered.
+    /// Returns a node's status. Failure flags are only considered for the peers in
+    /// `shown_failures`, which are the peers whose failure appears in the timeline.
     pub(super) fn of(node_view: &NodeView, shown_failures: &BTreeSet<NodeIx>) -> NodeSymbol {
         if !node_view.is_responsive() {
             NodeSymbol::Gone

@@ -28,8 +28,8 @@ impl TimelineBuilder<'_> {
             .any(|(_, node_view)| node_view.is_responsive() && node_view.marks_failed(about))
     }
 
-    /// Returns the row for a PFAIL. The full timeline omits replicas, because their failure does
-    /// not affect availability.
+    /// Returns the row for a PFAIL event. The full timeline omits PFAIL events about replicas,
+    /// because a replica failure does not affect availability.
     pub(super) fn suspects(
         &mut self,
         node: NodeNo,

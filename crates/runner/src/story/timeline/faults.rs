@@ -148,8 +148,8 @@ impl RowFormatter<'_> {
     }
 }
 
-/// Returns the sources and destinations if the paths lead from every node in one set to every node
-/// in another, disjoint set.
+/// If the paths form a one-way cut between two disjoint sets of nodes, returns the source set and
+/// the destination set. The paths must lead from every source to every destination.
 fn one_way(paths: &[(Site, Site)]) -> Option<(Vec<NodeNo>, Vec<NodeNo>)> {
     let pairs = paths.iter().map(|(from, to)| from.node().zip(to.node()));
     let pairs: Vec<(NodeNo, NodeNo)> = pairs.collect::<Option<_>>()?;
@@ -158,7 +158,7 @@ fn one_way(paths: &[(Site, Site)]) -> Option<(Vec<NodeNo>, Vec<NodeNo>)> {
     (is_whole && from.iter().all(|node| !to.contains(node))).then_some((from, to))
 }
 
-/// Returns true if the two cuts are the two directions between one pair of nodes.
+/// Returns true if the two cuts affect the same link in opposite directions.
 fn is_mutual(forward: &[(Site, Site)], back: &[(Site, Site)]) -> bool {
     matches!((forward, back), ([(a, b)], [(c, d)]) if (a, b) == (d, c))
 }

@@ -5,7 +5,7 @@ use sim_engine::network::NodeNo;
 use sim_node::effect::notice::Coverage;
 
 impl RowContent {
-    /// Merges `new` into this row, or returns it if it does not belong there.
+    /// Merges `new` into this row. If the two cannot be merged, `new` is returned as the error.
     pub(super) fn join(&mut self, new: RowContent) -> Result<(), RowContent> {
         match (self, new) {
             (RowContent::Told(nodes, order), RowContent::Told(more, same)) if *order == same => {
@@ -104,7 +104,8 @@ impl RowContent {
         Ok(())
     }
 
-    /// Returns true if this row may skip over `between` to merge with an earlier row.
+    /// Returns true if this row can be merged into an earlier row even though the row `between`
+    /// separates them.
     pub(super) fn may_skip(&self, between: &RowContent) -> bool {
         match self {
             RowContent::Suspects { .. } => {

@@ -1,9 +1,9 @@
-//! Builds the timeline of a run, with one row per event that changes a node's decisions or the
-//! cluster's availability.
+//! Builds the timeline of a run. The timeline has a row for each event that affects the behaviour
+//! of a node or the availability of the cluster.
 //!
 //! Similar events on several nodes are merged into one row. Rows are built after the run, because
-//! only then is it known which events mattered: `annotations` finds the failure reports that were
-//! counted, `builder` selects and merges events, and `sentence` describes each row.
+//! only then is it known which events mattered. The `annotations` module finds the failure reports
+//! that were counted, `builder` selects and merges events, and `sentence` describes each row.
 
 pub(super) mod annotations;
 pub(super) mod builder;
@@ -71,12 +71,13 @@ pub struct Line {
     pub served: u16,
     /// The indices of the events that the row describes.
     pub told: Vec<usize>,
-    /// The described events plus the background events that occurred before the next row.
+    /// The indices of the events that the row describes, plus those of any background events before
+    /// the next row.
     pub turns: Vec<usize>,
 }
 
 impl Line {
-    /// Returns true if a node of the shard has a leading role in this row.
+    /// Returns true if any node in the shard takes a significant action in this row.
     #[must_use]
     pub fn involves(&self, shard: &Shard) -> bool {
         let nodes = [&shard.master].into_iter().chain(&shard.replicas);
@@ -149,8 +150,8 @@ fn lines(
             text: formatter.sentence(&draft.content),
             plot: draft.content.clone(),
             cells,
-            // A notice can lag behind its effect while the node saves nodes.conf, so use the higher
-            // count.
+            // A notice can be delayed while the node saves nodes.conf, so use the higher of the two
+            // counts.
             served: served(&view, &holding, draft.until).len().max(then),
             told: draft.described.clone(),
             turns: draft.events.clone(),

@@ -40,7 +40,7 @@ pub enum RowContent {
         by: Vec<NodeNo>,
         /// The nodes that are reported as failing.
         about: Vec<NodeNo>,
-        /// The receiver's count so far.
+        /// The number of failure reports that the receiver has counted so far.
         tally: MasterCount,
     },
     /// A node reaches the quorum and marks peers as FAIL.
@@ -50,8 +50,8 @@ pub enum RowContent {
         by: Option<NodeNo>,
         about: Vec<NodeNo>,
         tally: MasterCount,
-        /// True if that report had been received before, and the node has since flagged the peer
-        /// itself.
+        /// True if that report repeats an earlier one, and the node has itself flagged the peer as
+        /// PFAIL in the meantime.
         again: bool,
         /// True if the node is a master with slots and now refuses clients.
         refuses: bool,
@@ -175,7 +175,7 @@ pub enum Occupant {
     Other(NodeNo),
 }
 
-/// The progress of failure reports towards the quorum.
+/// The number of failure reports counted so far, and the number required.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MasterCount {
     pub count: u32,

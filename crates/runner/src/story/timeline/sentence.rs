@@ -226,7 +226,7 @@ impl RowFormatter<'_> {
         }
     }
 
-    /// Explains why masters refused their vote.
+    /// Explains why masters refused to vote.
     fn denial(&self, why: Denial, rival: Option<NodeNo>, masters: usize) -> String {
         let have = verb(masters, "it has", "they have");
         match why {
@@ -289,8 +289,8 @@ fn tally_text(tally: MasterCount, suffix: &str) -> String {
     format!("{} of {}{suffix}{itself}", tally.count, tally.needed)
 }
 
-/// Returns true if a replica has never connected to its master. The age of its data then counts
-/// from 1970.
+/// Returns true if a replica has never connected to its master. In that case, the age of its data
+/// is measured from the Unix epoch.
 pub fn was_never_linked(age: Millis) -> bool {
     const DECADE: i64 = 10 * 365 * 24 * 3_600 * 1_000;
     age.0 > DECADE
@@ -307,7 +307,7 @@ fn shortened(command: &str) -> String {
     format!("{} ...", &begin[..end])
 }
 
-/// Splits pairs into their distinct first nodes and their distinct second nodes.
+/// Returns the first nodes and the second nodes of the pairs as two lists, without duplicates.
 pub(super) fn ends(pairs: &[(NodeNo, NodeNo)]) -> (Vec<NodeNo>, Vec<NodeNo>) {
     let (mut firsts, mut seconds) = (Vec::new(), Vec::new());
     for &(first, second) in pairs {

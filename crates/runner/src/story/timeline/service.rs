@@ -26,8 +26,8 @@ pub struct SlotsOutage {
     pub lasts: bool,
 }
 
-/// Returns true if two downtimes are close enough to report together. Masters learn of the same
-/// event at slightly different times.
+/// Returns true if two downtimes are close enough to be reported together. They can differ slightly
+/// because masters learn about the same event at different times.
 fn is_alike(longer: Span, shorter: Span) -> bool {
     let apart = longer.as_micros() - shorter.as_micros();
     apart <= (longer.as_micros() / 20).max(20_000)
@@ -53,7 +53,8 @@ impl SlotOutages {
         self.only_held &= self.out.is_empty() || held;
     }
 
-    /// Returns the outages, longest first, and whether writes were only paused.
+    /// Returns the outages, longest first. The flag is true if writes were only paused and never
+    /// refused.
     pub(super) fn end(mut self, now: Time) -> (Vec<SlotsOutage>, bool) {
         let lasting = self.out.clone();
         self.change(now, &SlotSet::default(), true);

@@ -26,7 +26,7 @@ pub(super) struct Absence {
 }
 
 impl Absence {
-    /// Returns the duration, counting no further than `until`.
+    /// Returns the duration of the period up to `until`.
     pub(super) fn length(&self, until: Time) -> Span {
         self.to.unwrap_or(until).min(until).since(self.from)
     }
@@ -36,7 +36,7 @@ impl Absence {
         self.to.filter(|&to| to <= until).map(|to| to.since(self.from))
     }
 
-    /// Returns true if `other` lasted at least from `since` until the end of this period.
+    /// Returns true if `other` covers the time from `since` to the end of this period.
     pub(super) fn is_covered_by(&self, other: &Absence, since: Time) -> bool {
         let is_longer = other.to.is_none_or(|to| self.to.is_some_and(|back| to >= back));
         other.from <= since && is_longer

@@ -26,7 +26,7 @@ pub enum Incident {
 }
 
 impl Explainer<'_> {
-    /// Explains why an incident happened, or why not if it never did.
+    /// Explains why an incident happened. If it never happened, explains why not.
     pub(super) fn happened(
         &self,
         incident: Incident,
@@ -66,8 +66,8 @@ impl Explainer<'_> {
         Ok(answer)
     }
 
-    /// Returns the first event that matches the incident or, if a time is given, the last one up to
-    /// that time.
+    /// Returns the first event that matches the incident. If `until` is given, returns the last
+    /// match up to that time instead.
     fn find_incident(&self, incident: Incident, until: Option<Time>) -> Option<usize> {
         let story = self.story;
         let is_match = |event: &StoryEvent| match (incident, &event.act) {
@@ -189,8 +189,10 @@ impl Explainer<'_> {
         Some(answer)
     }
 
-    /// Selects the master for a "why no failover" question: the given node, its master if it is a
-    /// replica, or by default the master that was absent longest.
+    /// Selects the master that a "why no failover" question refers to.
+    ///
+    /// This is the given node, or its master if the node is a replica. If no node is given, it is
+    /// the master that was unavailable for the longest time.
     fn unreplaced_master(&self, node: Option<NodeNo>, end: usize) -> Option<NodeNo> {
         if let Some(node) = node {
             return Some(self.master_of(node, end).unwrap_or(node));

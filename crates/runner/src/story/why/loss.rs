@@ -1,4 +1,4 @@
-//! Explains lost writes, using the cause that the workload's audit recorded for each.
+//! Explains lost writes, based on the causes recorded by the workload's audit.
 
 use crate::story::narration::Names;
 use crate::story::why::{Answer, Explainer, NoAnswer, Reason};

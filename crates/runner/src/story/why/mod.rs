@@ -1,8 +1,8 @@
 //! Answers `sim why` questions with a short reason and a chronological chain of causes.
 //!
-//! The condition is evaluated on the nodes after every event, as `wait until` does. The event that
-//! changed its value is then traced through its [causes](Causes) back to the initial fault or
-//! command, and the chain is rendered as rows of a [timeline](crate::story::timeline).
+//! The condition is evaluated after every event, just like in `wait until`. The event that changed
+//! the result is then traced through its [causes](Causes) back to the initial fault or command. The
+//! resulting chain is rendered as rows of a [timeline](crate::story::timeline).
 
 mod absence;
 mod addresses;
@@ -61,7 +61,7 @@ pub struct Answer {
     pub is_moment: bool,
     /// The chain of causes, in chronological order.
     pub reasons: Vec<Reason>,
-    /// Extra sentences on why the state persists and how to fix it.
+    /// Additional notes that explain why the state persists and how to fix it.
     pub notes: Vec<String>,
 }
 
@@ -89,7 +89,8 @@ pub fn zero(story: &Story<'_>) -> Time {
     Hindsight::of(story).zero(story)
 }
 
-/// Answers a question about the given time or, by default, about its first occurrence.
+/// Answers a question about the state at time `at`. If `at` is `None`, the first occurrence is
+/// explained.
 ///
 /// # Errors
 /// Returns an error if the question's premise never held, or did not hold at that time.
@@ -205,7 +206,7 @@ impl<'s> Explainer<'s> {
         let change =
             next.and_then(|next| triggering_event(self, subject, next, next.events_before?));
         let mut answer = match change {
-            // Nothing blocked it; it simply had not happened yet.
+            // Nothing prevented the change. It simply had not happened yet.
             Some(change) if obstacle.is_none() && self.are_suspicions(&targets) => {
                 Answer { because: None, ..self.answer(claim, &[change]) }
             }
@@ -260,8 +261,9 @@ impl<'s> Explainer<'s> {
         answer
     }
 
-    /// Returns the event and, if it is a process exit, the exits of all other nodes that are down.
-    /// The last exit alone does not explain why a whole cluster is down.
+    /// Returns the given event. If the event is a process exit, the exits of all other nodes that
+    /// are down are included too, because the last exit alone does not explain why the whole
+    /// cluster is down.
     fn with_other_exits(&self, event: Option<usize>) -> Vec<usize> {
         let Some(event) = event else { return Vec::new() };
         let events = &self.story.turns;
@@ -279,8 +281,8 @@ impl<'s> Explainer<'s> {
         ended
     }
 
-    /// Builds the error for a "why not" question about something that was true throughout, or at
-    /// the given time.
+    /// Builds the error for a "why not" question whose subject was actually true, either for the
+    /// whole run or at the given time.
     fn always(&self, subject: &Subject, at: Option<Time>) -> NoAnswer {
         const LOOK: &str = "run `sim timeline` to see what happened";
         let is_serving = matches!(
@@ -305,8 +307,8 @@ impl<'s> Explainer<'s> {
         NoAnswer { message, hint }
     }
 
-    /// Builds the error for a "why" question about something that was never true, or not at the
-    /// given time.
+    /// Builds the error for a "why" question whose subject was actually false, either for the whole
+    /// run or at the given time.
     fn never(
         &self,
         subject: &Subject,
@@ -333,7 +335,8 @@ impl<'s> Explainer<'s> {
         }
     }
 
-    /// Explains why a command with this prefix was refused, by `node` or by any node.
+    /// Explains why a command that starts with `command` was refused. If `node` is `None`, refusals
+    /// by any node are considered.
     fn refused(
         &self,
         node: Option<NodeNo>,
@@ -381,8 +384,9 @@ impl<'s> Explainer<'s> {
             .map(|(at, _)| at)
             .collect();
         if targets.is_empty() {
-            // The violation is a missing event. Explain why the affected nodes still refuse
-            // clients, or else their last significant event.
+            // The invariant was violated because something did not happen. Explain why the affected
+            // nodes still refuse clients. If they do not, explain their last significant event
+            // instead.
             let before =
                 events().filter(|(_, event)| event.at <= violation.at && is_about(&event.act));
             let before = || before.clone().rev();

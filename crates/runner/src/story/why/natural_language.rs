@@ -1,7 +1,7 @@
 //! Parses questions in plain English, such as "why did 7000 fail?" or "why was there no failover?".
 //!
-//! Every word must be recognised. A single unknown word rejects the question, so that a different
-//! question is never answered by mistake.
+//! Every word must be recognised. A question with an unknown word is rejected, to avoid answering a
+//! different question by mistake.
 
 use crate::story::why::incident::Incident;
 use crate::story::why::question::Question;
@@ -102,11 +102,12 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<Strin
             }
         }
     }
-    // "Gone" means lost when it refers to data, but is a filler in "a node has gone down".
+    // "Gone" means "lost" when it refers to data. In a phrase like "a node has gone down", it can
+    // be ignored.
     if topics == [QuestionTopic::Data] && words.iter().any(|word| word == "gone") {
         topics.push(QuestionTopic::Loss);
     }
-    // In a question about data, a mention of the cluster adds nothing.
+    // Ignore the word "cluster" in a question about data.
     if topics.contains(&QuestionTopic::Data) {
         topics.retain(|&topic| topic != QuestionTopic::Cluster);
     }

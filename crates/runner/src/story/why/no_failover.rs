@@ -31,7 +31,7 @@ impl Blocker {
     }
 }
 
-/// A replica and the master that it failed to replace, within a range of events.
+/// A replica that did not replace its master, and the range of events to search for the reason.
 pub(super) struct Candidacy<'i, 's> {
     pub(super) explainer: &'i Explainer<'s>,
     pub(super) replica: NodeNo,
@@ -43,8 +43,8 @@ pub(super) struct Candidacy<'i, 's> {
 }
 
 impl Explainer<'_> {
-    /// Explains why a replica had not replaced its master by event `end`. The text follows a claim
-    /// about the replica, so it refers to the replica as "it".
+    /// Explains why a replica had not replaced its master by event `end`. The text is appended to a
+    /// sentence about the replica, so it refers to the replica as "it".
     pub(super) fn no_failover(&self, replica: NodeNo, end: usize) -> Option<Blocker> {
         Some(self.candidacy(replica, end)?.obstacle())
     }
@@ -66,7 +66,8 @@ impl Explainer<'_> {
         Some(Candidacy { explainer: self, replica, master, name, begin, end })
     }
 
-    /// Returns the claim that a master had not been replaced by event `end`, and the reason.
+    /// Returns a sentence stating that a master had not been replaced by event `end`, along with
+    /// the reason.
     pub(super) fn why_not_replaced(&self, master: NodeNo, end: usize) -> (String, Blocker) {
         let replicas = self.replicas_of(master, end);
         let master_name = self.names.of_node(master);
@@ -134,7 +135,8 @@ impl Candidacy<'_, '_> {
         (from..self.end).filter(|&at| is_match(&self.explainer.story.turns[at])).collect()
     }
 
-    /// Finds what blocked the failover. Only events up to the master's next absence are considered.
+    /// Finds the reason why the failover did not happen. Events after the start of the master's
+    /// next `Absence` are ignored.
     fn obstacle(&self) -> Blocker {
         let absence = self.furthest();
         let (since, end) =
@@ -163,7 +165,7 @@ impl Candidacy<'_, '_> {
         }
     }
 
-    /// Returns true if the replica was running while the master was absent.
+    /// Returns true if the replica was running while the master was unavailable.
     fn was_running(&self) -> bool {
         self.furthest().is_none_or(|absence| self.down_with_master(&absence).is_none())
     }
@@ -176,8 +178,8 @@ impl Candidacy<'_, '_> {
         })
     }
 
-    /// Returns the replica's own downtime if it prevented the failover, by starting before the
-    /// replica could request votes and lasting as long as the master's absence.
+    /// Returns the replica's own downtime if that downtime prevented the failover. This is the case
+    /// if it started before the replica could request votes and lasted until the master came back.
     fn down_with_master(&self, absence: &Absence) -> Option<Absence> {
         let story = self.explainer.story;
         let timeout =
@@ -196,7 +198,7 @@ impl Candidacy<'_, '_> {
         all.into_iter().find(|downtime| !downtime.is_cut && absence.is_covered_by(downtime, latest))
     }
 
-    /// Returns the master's absence in which the failover got furthest.
+    /// Returns the master's `Absence` during which the failover made the most progress.
     fn furthest(&self) -> Option<Absence> {
         let all = absences(self.explainer.story, self.master, self.begin..self.end);
         all.into_iter().max_by_key(|absence| {
@@ -209,7 +211,7 @@ impl Candidacy<'_, '_> {
         absence.to.map_or(u64::MAX, |to| to.since(absence.from).as_micros())
     }
 
-    /// Returns the events in which nodes flagged the master as PFAIL during an absence.
+    /// Returns the events in which nodes flagged the master as PFAIL during the given `Absence`.
     fn suspicions(&self, absence: &Absence) -> Vec<usize> {
         let is_then =
             |&at: &usize| absence.to.is_none_or(|to| self.explainer.story.turns[at].at <= to);
@@ -221,7 +223,7 @@ impl Candidacy<'_, '_> {
         all
     }
 
-    /// Returns the events in which nodes marked the master as FAIL because of an absence.
+    /// Returns the events in which nodes marked the master as FAIL because of the given `Absence`.
     fn failures(&self, absence: &Absence) -> Vec<usize> {
         let mut all = self.notices(
             absence.start_event,
@@ -231,7 +233,7 @@ impl Candidacy<'_, '_> {
         all
     }
 
-    /// Returns the obstacle if another replica was promoted instead.
+    /// Returns a `Blocker` if another replica was promoted instead.
     fn rival(&self) -> Option<Blocker> {
         let promoted = self.notices(self.begin, |node, notice| match notice {
             Notice::Promoted { over, .. } => node != self.replica && over == self.name,
@@ -241,7 +243,7 @@ impl Candidacy<'_, '_> {
         Some(Blocker { because: self.explainer.rival(&last), events: last })
     }
 
-    /// Explains why no quorum marked the master as FAIL during an absence.
+    /// Explains why the master was not marked as FAIL during the given `Absence`.
     fn not_failed(&self, absence: &Absence) -> Blocker {
         let explainer = self.explainer;
         let (name, suspicions) = (self.name_of(self.master), self.suspicions(absence));

@@ -10,12 +10,12 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
 
-/// The maximum number of unreplaced masters to explain.
+/// The maximum number of masters for which a missing failover is explained.
 const NOTES_MAX: usize = 2;
 
 impl Explainer<'_> {
-    /// Returns notes on why an outage never ends: no replica takes over, a node has missed the
-    /// failover, or nodes have stale addresses.
+    /// Returns notes that explain why an outage never ends. Possible reasons are that no replica
+    /// takes over, that a node missed the failover, or that nodes have stale addresses.
     pub(super) fn notes(&self, targets: &[usize], interval: &ConditionInterval) -> Vec<String> {
         let is_down = |&&at: &&usize| {
             let act = &self.story.turns[at].act;
@@ -53,8 +53,8 @@ impl Explainer<'_> {
         failed.take(NOTES_MAX).filter_map(note).collect()
     }
 
-    /// Returns a note if a master was replaced but `node` still considers it the owner of its
-    /// slots.
+    /// Returns a note if a master was replaced but `node` still believes that the old master owns
+    /// the slots.
     fn unknown_successor(&self, view: &View, node: NodeNo, master: NodeNo) -> Option<String> {
         let (node_view, old) = (view.node(node), view.node(master).name()?);
         let promoted = |event: &StoryEvent| match event.act {
@@ -78,8 +78,8 @@ impl Explainer<'_> {
         let knows_new_epoch = new
             .name()
             .is_some_and(|successor| node_view.config_epoch_of(successor) == new.config_epoch());
-        // A higher config epoch takes over every slot except those that the node is importing
-        // (§5.8.3).
+        // A master with a higher config epoch wins every slot except those that this node is
+        // importing (§5.8.3).
         Some(match knows_new_epoch {
             true => {
                 let first =

@@ -1,7 +1,7 @@
 //! Parses `sim why` questions.
 //!
-//! A question is plain English, a scenario condition (with `not` for "why not"), or a reference to
-//! a lost write, a refused command or a violated invariant.
+//! A question can be written in plain English or as a scenario condition, prefixed with `not` to
+//! ask "why not". It can also refer to a lost write, a refused command or a violated invariant.
 
 use crate::story::RecordingOptions;
 use crate::story::why::incident::Incident;
@@ -59,8 +59,9 @@ impl Question {
         }
     }
 
-    /// Returns a weaker question to try if this one's premise never held. By "the cluster failed",
-    /// users usually mean that some node refused clients, not that all did.
+    /// Returns a less strict question to try if the premise of this one never held. When users say
+    /// that the cluster failed, they usually mean that at least one node refused clients, not all
+    /// of them.
     #[must_use]
     pub fn fallback(&self) -> Option<Question> {
         match self {
@@ -83,8 +84,8 @@ impl Question {
         if let Ok(question) = read(text, &source, plan, condition) {
             return Ok(question);
         }
-        // Try plain English before condition synonyms: "7002 failed" asks about an incident, not
-        // about a flag.
+        // Try plain English before the synonyms for conditions, so that "7002 failed" is read as a
+        // question about an incident and not about a flag.
         let unknown = match natural_language::read(text, &plan.roster) {
             Ok(question) => return Ok(question),
             Err(unknown) => unknown,
@@ -126,8 +127,8 @@ fn not_understood(text: &str, word: &str, source: &Source, plan: &Plan) -> Optio
     Some(Diagnostic::new(message, found.span, "not recognised"))
 }
 
-/// Rewrites an `info role` inquiry as a condition on the node's own view, which can be tracked
-/// exactly rather than polled.
+/// Rewrites an `info role` query as a condition on the node's own view. A condition can be tracked
+/// exactly, whereas a query has to be polled.
 fn role(query: &ClientQuery) -> Option<Condition> {
     let (QueryTarget::Nodes(nodes), ReplyCheck::Equal(value)) = (&query.asked, &query.test) else {
         return None;

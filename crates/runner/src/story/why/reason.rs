@@ -21,8 +21,8 @@ impl Explainer<'_> {
         view
     }
 
-    /// Returns a node's master at time zero or, if it was not a replica then, just before event
-    /// `before`.
+    /// Returns a node's master at time zero. If the node was not a replica at that time, returns
+    /// its master just before event `before`.
     pub(super) fn master_of(&self, node: NodeNo, before: usize) -> Option<NodeNo> {
         [self.hindsight.first.min(before), before].into_iter().find_map(|event| {
             match self.view_before(event).node(node).role() {
@@ -36,8 +36,8 @@ impl Explainer<'_> {
         self.story.node(name).map_or("an unknown node", |node| self.names.of_node(node))
     }
 
-    /// Returns an explanation if the events are all PFAIL flags and too few masters raised them for
-    /// a quorum.
+    /// Returns an explanation if all the events are PFAIL events and the masters involved are too
+    /// few to form a quorum.
     pub(super) fn too_few(&self, targets: &[usize]) -> Option<String> {
         let mut peer = None;
         let mut masters: Vec<NodeNo> = Vec::new();
@@ -60,7 +60,8 @@ impl Explainer<'_> {
         (count < needed).then(|| format!("only {text}, and the quorum is {needed}"))
     }
 
-    /// Returns an explanation if the single event is the promotion of another replica.
+    /// Returns an explanation if `targets` consists of a single event in which another replica was
+    /// promoted.
     pub(super) fn rival(&self, targets: &[usize]) -> Option<String> {
         let [target] = targets else { return None };
         let Act::Notice(rival, Notice::Promoted { by, .. }) = self.story.turns[*target].act else {
@@ -76,7 +77,7 @@ impl Explainer<'_> {
         })
     }
 
-    /// Returns true if all the events are PFAIL flags.
+    /// Returns true if all the events are PFAIL events.
     pub(super) fn are_suspicions(&self, targets: &[usize]) -> bool {
         let is_match =
             |at: &usize| matches!(self.story.turns[*at].act, Act::Notice(_, Notice::Pfail { .. }));
@@ -106,8 +107,8 @@ impl Explainer<'_> {
         found.or_else(|| chain.nearest(targets))
     }
 
-    /// Returns true if a replica's last election was a manual failover, which is recognisable by
-    /// its zero delay.
+    /// Returns true if a replica's last election was a manual failover. A manual failover is
+    /// recognised by an election delay of zero.
     fn was_manual_failover(&self, replica: NodeNo, event: usize) -> bool {
         let waited = self.story.turns[..event].iter().rev().find_map(|event| match event.act {
             Act::Notice(node, Notice::Candidate { delay, .. }) if node == replica => Some(delay),
@@ -119,7 +120,8 @@ impl Explainer<'_> {
     /// Returns an explanation if the node refuses clients because it has just started.
     pub(super) fn has_just_started(&self, claim: &str, event: usize) -> Option<String> {
         let node = self.story.turns[event].act.node()?;
-        // Skip back over the notices of state loaded from disk to find the start itself.
+        // Skip the notices about state loaded from disk to find the event in which the process
+        // started.
         let is_on_node = |at: &usize| self.story.turns[*at].act.node() == Some(node);
         let start =
             (0..=event).rev().filter(is_on_node).find(|&at| !self.story.turns[at].is_found)?;

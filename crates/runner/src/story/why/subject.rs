@@ -66,7 +66,7 @@ impl Explainer<'_> {
         text.trim_start_matches("expect ").to_owned()
     }
 
-    /// Returns true if an event could have changed the reply to an inquiry.
+    /// Returns true if an event could have changed the reply to a query.
     pub(super) fn may_change(&self, inquiry: &ClientQuery, event: &StoryEvent) -> bool {
         let is_queried = event.act.node().is_some_and(|node| match &inquiry.asked {
             QueryTarget::Nodes(nodes) => nodes.contains(&node),

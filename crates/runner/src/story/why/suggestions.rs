@@ -53,7 +53,8 @@ pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
 }
 
 impl Explainer<'_> {
-    /// Builds a prompt for each event that `ask` accepts, skipping duplicate questions.
+    /// Builds a suggestion for each event for which `ask` returns `Some`. Duplicate questions are
+    /// skipped.
     fn collect_prompts(
         &self,
         ask: impl Fn(usize, &Act) -> Option<(String, String)>,
@@ -169,7 +170,7 @@ impl Explainer<'_> {
         })
     }
 
-    /// Suggests questions about masters that were absent but not replaced.
+    /// Suggests questions about masters that were unavailable but were not replaced.
     fn not_replaced(&self) -> Vec<Prompt> {
         let (story, first) = (self.story, self.hindsight.first);
         let view = self.view_before(first);

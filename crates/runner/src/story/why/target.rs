@@ -11,7 +11,8 @@ use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_store::id::NodeIx;
 use sim_store::time::{Span, Time};
 
-/// The maximum delay between a change and its notice, which may wait for nodes.conf to be saved.
+/// The maximum delay between a change and its notice. A notice may be delayed until nodes.conf is
+/// saved.
 const MAX_SAVE_DELAY: Span = Span::secs(1);
 
 /// A period during which a condition had a constant value.

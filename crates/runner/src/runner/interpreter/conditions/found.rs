@@ -1,4 +1,4 @@
-//! Describes the state that a condition examines, for the label of a failed step.
+//! Describes the actual state of the cluster for the error message of a failed condition.
 //!
 //! A description only states facts, so the same text is correct for a condition and for its
 //! negation.
@@ -88,7 +88,8 @@ impl WatchedCondition<'_> {
         }
     }
 
-    /// Describes the first counterexample, or else the first few nodes.
+    /// Describes the first subcondition that is false. If all of them hold, describes the first
+    /// few.
     fn describe_parts(&self, view: &dyn ClusterView, condition: &Condition) -> String {
         if let Some(unmet) = self.unmet(view, condition) {
             return self.describe(view, unmet);
@@ -122,7 +123,8 @@ impl WatchedCondition<'_> {
         )
     }
 
-    /// Describes the first slot with disputed ownership, or names the nodes that agree.
+    /// Describes the first slot whose owner the nodes disagree on. If there is no such slot, lists
+    /// the nodes that agree.
     fn describe_agreement(&self, view: &dyn ClusterView) -> String {
         let (names, nodes): (Vec<String>, Vec<NodeNo>) = self.running(view).unzip();
         let differs = |slot: &Slot| {
@@ -142,8 +144,8 @@ impl WatchedCondition<'_> {
         self.plan.roster.members().filter(answers).map(|node| (self.plan.name(node), node))
     }
 
-    /// Groups the running nodes by their answer. `words` formats an answer; its second argument is
-    /// true if the group has several nodes.
+    /// Groups the running nodes by the value that `answer_of` returns. `words` formats that value,
+    /// and its second argument is true if the group has more than one node.
     fn tally<T: PartialEq>(
         &self,
         view: &dyn ClusterView,
@@ -177,7 +179,7 @@ fn state(reason: &Option<DownReason>, several: bool) -> String {
     }
 }
 
-/// Quotes the line of the output that contains the text, or else the last line.
+/// Quotes the output line that contains `text`. Falls back to the last line if there is no match.
 fn describe_output(output: &str, text: &str) -> String {
     let lines: Vec<&str> = output.lines().collect();
     match (lines.iter().find(|line| line.contains(text)), lines.as_slice()) {
