@@ -1,4 +1,4 @@
-//! The released names of methods that have been renamed. Nothing in the workspace calls them.
+//! Aliases that keep the old names of renamed methods working. Nothing in the workspace calls them.
 
 use sim_store::renamed_methods;
 use sim_store::rng::Stream;

@@ -37,7 +37,8 @@ pub enum Input<'a> {
     BootStep,
     /// `serverCron` is due (§0.1.4).
     Tick,
-    /// The event loop iteration has no more input, so any postponed `beforeSleep` work must run.
+    /// There is no more input in this event loop iteration, so any postponed `beforeSleep` work
+    /// must run now.
     PassEnds,
     /// An outbound bus link has been established (§3.2).
     LinkUp(LinkEnd),
@@ -172,8 +173,8 @@ pub enum Effect {
     /// Block the process while it loads part of a dataset. Pending events are then served, without
     /// running the cron, and [`Input::LoadStep`] resumes the load.
     LoadFor(Span),
-    /// Block the process until data arrives on this connection, without serving any other. On
-    /// timeout, the node receives [`Input::ReadTimeout`].
+    /// Block the process until data arrives on this connection. No other connections are served in
+    /// the meantime. If the timeout expires, the node receives [`Input::ReadTimeout`].
     ReadFrom(LinkId, Span),
     /// Connect to another server, send commands and block until all replies arrive or a timeout
     /// expires (`MIGRATE`, §11.16). The result is [`Input::CallDone`].
@@ -285,7 +286,7 @@ impl Outbox {
         }
     }
 
-    /// Builds and emits a view notice if an observer wants them.
+    /// Builds and emits a view notice, unless no observer has subscribed to view notices.
     #[inline]
     pub fn view_notice(&mut self, view_notice: impl FnOnce() -> Notice) {
         if self.beliefs {

@@ -105,8 +105,9 @@ impl Node {
             Input::BootStep => return self.boot_step(ctx),
             Input::Packet(end, packet) => {
                 self.receive(ctx, &end, packet);
-                // Outgoing messages must not leave before a pending config save, so the save can be
-                // postponed only if this packet caused nothing to be sent.
+                // A pending config save must finish before any message is sent. The save can
+                // therefore be postponed only if handling this packet produced no outgoing
+                // messages.
                 let can_wait = packet.kind == MessageType::Fail
                     && self.config.version.has(Rule::FailureActsAtOnce);
                 keeps_reading = ctx.out.reads_on && (can_wait || !self.bus.must_save());
@@ -141,8 +142,8 @@ impl Node {
         }
     }
 
-    /// Publishes changes in this node's view to observers. If `ends_batch` is set, also ends the batch
-    /// of notices.
+    /// Publishes changes in this node's view of the cluster to observers. If `ends_batch` is true,
+    /// also ends the current batch of notices.
     #[inline]
     pub(crate) fn publish_view(&mut self, ctx: &mut Ctx<'_>, ends_batch: bool) {
         let master_link = self.replication.upstream.is_connected();
@@ -279,8 +280,8 @@ impl Node {
             || self.process.cron_loops.is_multiple_of(period.as_millis() / tick.as_millis())
     }
 
-    /// Returns true if a line at this level passes `loglevel` and an observer wants it. Check this
-    /// first when the line is expensive to build.
+    /// Returns true if logging is enabled at `level`, both by `loglevel` and by an observer. Call
+    /// this before building an expensive log line.
     #[inline]
     pub(crate) fn logs(&self, ctx: &Ctx<'_>, level: Level) -> bool {
         level >= self.config.loglevel && ctx.out.logs(level)
@@ -297,14 +298,14 @@ impl Node {
     /// Writes a log line with the given role character, reworded to match the simulated release.
     pub(crate) fn log_as(&self, ctx: &mut Ctx<'_>, role: Role, level: Level, text: String) {
         let (level, text) = self.config.version.release().reword_log(level, text);
-        // Later releases log some lines at a lower level, so check again.
+        // Rewording may have lowered the log level, so check the level again.
         if self.logs(ctx, level) {
             ctx.out.effects.push(Effect::Log { level, role, text });
         }
     }
 
-    /// Returns the role character for log lines. It depends on whether replication has a master
-    /// configured, not on the cluster role (§13.1).
+    /// Returns the role character for log lines. The character depends on whether a master is
+    /// configured for replication, not on the node's role in the cluster (§13.1).
     fn log_role(&self) -> Role {
         if self.replication.master.is_some() { Role::Replica } else { Role::Master }
     }

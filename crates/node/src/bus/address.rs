@@ -57,8 +57,8 @@ impl Bus {
         Endpoint { ip: header.ip.or(Some(end.remote_ip)), ..header }
     }
 
-    /// Takes this node's IP from the local end of the connection. A MEET always updates it, while a
-    /// PING only sets it if it is unknown (§5.3.1).
+    /// Sets this node's IP to the local address of the connection. A MEET always updates the IP,
+    /// while a PING sets it only if it is still unknown (§5.3.1).
     pub(super) fn learn_my_address(
         &mut self,
         ctx: &mut BusCtx<'_>,

@@ -17,29 +17,30 @@ use sim_store::slot::{Slot, SlotSet};
 const LOGS_MOVED_SLOTS: Since = Since::VALKEY;
 const LOGS_SLOT_RANGES: Since = Since::valkey(9, 0);
 
-/// The offset of `numslots` in `clusterNode`, which a null dereference reports as the faulting
-/// address.
+/// The offset of `numslots` in `clusterNode`. A crash report shows this value as the faulting
+/// address when the field is read through a null pointer.
 const OFFSET_OF_NUMSLOTS: u64 = 0x848;
 
-/// The slots that a claim reassigned.
+/// The result of applying a slot claim.
 #[derive(Debug, Default)]
 struct Rebound {
-    /// The number of slots taken from this node, or from its master if it is a replica. If the
-    /// master is unknown, unassigned slots are counted, as in Redis.
+    /// The number of slots taken from this node's shard. If this node is a replica whose master is
+    /// unknown, previously unassigned slots are counted instead, as in Redis.
     from_my_shard: u16,
     /// The slots that this node lost.
     lost: SlotSet,
 
     /// True if this node kept a slot that it recently imported from the claimer.
     defended: bool,
-    /// Ranges that moved between shards, with their previous owner. Only collected for releases
-    /// that log them.
+    /// The slot ranges that moved between shards, each with its previous owner. They are collected
+    /// only if the simulated release logs them.
     moved: Vec<(Slot, Slot, PeerIx)>,
 }
 
 impl Bus {
-    /// Returns true if the claimed slots differ from those recorded for the sender or its master
-    /// (§5.6.5). Equal sets are merged into one `Arc`, so the next check is a pointer comparison.
+    /// Returns true if the claimed slots differ from the slots recorded for the sender or its
+    /// master (§5.6.5). If the two sets are equal, they are made to share one `Arc`, so that the
+    /// next check only has to compare pointers.
     fn claim_differs(&mut self, sender: PeerIx, claimed: &Arc<SlotSet>) -> bool {
         let Some(master) = self.master_of(sender) else { return false };
         let recorded = &mut self.table.peer_mut(master).slots;
@@ -204,8 +205,8 @@ impl Bus {
         self.send_update(ctx, sender, owner);
     }
 
-    /// Applies a slot claim. If it takes the last slot of this node's shard, this node becomes a
-    /// replica of the claimer (`clusterUpdateSlotsConfigWith`, §5.8).
+    /// Applies a slot claim. If this node's shard loses its last slot as a result, this node
+    /// becomes a replica of the claimer (`clusterUpdateSlotsConfigWith`, §5.8).
     fn update_slots(&mut self, ctx: &mut BusCtx<'_>, by: PeerIx, epoch: Epoch, claimed: &SlotSet) {
         if by == self.myself {
             return self.log(ctx, BusLine::UpdateAboutMe);

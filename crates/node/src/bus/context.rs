@@ -23,17 +23,19 @@ use sim_store::time::Millis;
 pub(crate) enum Decision {
     /// Replicate the current master at this address.
     Follow(Endpoint),
-    /// Replicate another master. Without `keeps_history`, the cached replication state is discarded.
+    /// Replicate a different master. The cached replication state is discarded unless
+    /// `keeps_history` is true.
     SwitchMaster { master: Endpoint, keeps_history: bool },
     /// Stop replicating and start a new replication history.
     BecomeMaster,
-    /// The dataset belongs to another shard and no longer counts as synced.
+    /// Stop treating the dataset as synced, because it belongs to another shard.
     InvalidateData,
-    /// The dataset of this demoted master counts as synced.
+    /// Treat the dataset of this demoted master as synced.
     KeepData,
     /// Delete all keys.
     FlushKeys,
-    /// Another node took these slots. A node that becomes a replica keeps their keys until it resyncs.
+    /// Release slots that another node has taken over. If this node is becoming a replica, it keeps
+    /// the keys in those slots until it resyncs.
     ReleaseSlots { slots: Box<SlotSet>, keeps_keys: bool },
     /// Cancel the running atomic slot migration for this reason.
     CancelMigration(&'static str),
@@ -59,18 +61,18 @@ pub(crate) struct ReplicationStatus {
     pub(crate) has_synced: bool,
     /// The Unix time of the last contact with the master (§8.2.2).
     pub(crate) last_contact: i64,
-    /// The offset of this node's own stream.
+    /// The offset of this node's own replication stream.
     pub(crate) offset: u64,
     /// The offset up to which the master's stream has been applied.
     pub(crate) processed_offset: u64,
-    /// The offset that a replica announces and is ranked by (§8.3).
+    /// The replication offset that a replica announces, which determines its election rank (§8.3).
     pub(crate) rank_offset: u64,
 }
 
 /// The remainder of a bus function, postponed until a decision has been applied.
 pub(crate) type Continuation = Box<dyn FnOnce(&mut Bus, &mut BusCtx<'_>)>;
 
-/// Work that the bus returns to the node, to be done in order.
+/// A step that the bus returns for the node to execute. Steps are executed in order.
 pub(crate) enum BusStep {
     Apply(Decision),
     Resume(Continuation),
@@ -116,7 +118,7 @@ impl<'a> BusCtx<'a> {
         &self.replication
     }
 
-    /// Returns true if a line at this level passes `loglevel` and an observer wants it.
+    /// Returns true if logging is enabled at `level`, both by `loglevel` and by an observer.
     #[inline]
     pub(super) fn logs(&self, level: Level) -> bool {
         level >= self.config.loglevel && self.out.logs(level)
@@ -154,7 +156,8 @@ impl DerefMut for BusCtx<'_> {
 }
 
 impl Bus {
-    /// Runs `rest` after the node has applied all pending decisions. Usually there are none, and this is a plain call.
+    /// Runs `rest` after the node has applied all pending decisions. If no decision is pending,
+    /// which is the usual case, `rest` is called immediately.
     #[inline(always)]
     pub(super) fn then(
         &mut self,
@@ -168,7 +171,8 @@ impl Bus {
         }
     }
 
-    /// Like [`then`](Bus::then), with borrowed `input` that is copied only if `rest` has to wait.
+    /// Like [`then`](Bus::then), but also passes `input` to `rest`. The input is cloned only if the
+    /// call has to be postponed.
     #[inline(always)]
     pub(super) fn then_with<T: ToOwned<Owned: 'static> + ?Sized + 'static>(
         &mut self,

@@ -13,7 +13,7 @@ use crate::wire::packet::MessageType;
 use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
-/// A random peer is pinged once in this many cron runs (§1.1).
+/// The number of cron runs between pings to a random peer (§1.1).
 const RANDOM_PING_CRONS: u64 = 10;
 /// The number of peers sampled for a random ping. The one with the oldest pong is chosen (§1.1).
 const RANDOM_PING_SAMPLES: u32 = 5;
@@ -112,12 +112,12 @@ impl Bus {
         new_pfail
     }
 
-    /// Returns the time since the last pong after which a peer is due for a ping (§7.4.3).
+    /// Returns how long after its last pong a peer is due for another ping (§7.4.3).
     pub(crate) fn ping_interval(config: &Config) -> Millis {
         config.node_timeout.half() + Millis(1)
     }
 
-    /// Counts a cron run in which nothing was due.
+    /// Increments the iteration counter for a cron run that had no work to do.
     #[inline]
     pub(crate) fn skip_cron(&mut self) {
         self.cron_iteration += 1;
@@ -183,8 +183,8 @@ impl Bus {
         }
     }
 
-    /// Samples a few nodes and returns the one with the oldest pong, ignoring any that have no link
-    /// or a pending ping (§7.3).
+    /// Samples a few nodes and returns the node with the oldest pong. Nodes that have no link, or
+    /// that already have a ping pending, are ignored (§7.3).
     fn pick_ping_target(&mut self) -> Option<PeerIx> {
         let mut lottery = self.table.sampler(&mut self.gossip_draws);
         let mut silent: Option<(Millis, PeerIx)> = None;

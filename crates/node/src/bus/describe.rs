@@ -93,7 +93,8 @@ impl Bus {
         Ok(())
     }
 
-    /// Writes the number of PFAIL and FAIL nodes, overall and among masters with slots.
+    /// Writes the number of PFAIL and FAIL nodes, first for all nodes and then for masters that own
+    /// slots.
     fn write_failed_nodes(&self, out: &mut String) -> fmt::Result {
         for (kind, votes) in [("nodes", false), ("voting_nodes", true)] {
             let count = |flag, excluded| {

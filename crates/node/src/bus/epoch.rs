@@ -64,8 +64,8 @@ impl Bus {
         true
     }
 
-    /// Returns true if one of this node's replicas has requested votes and may be about to win, or
-    /// may already have won unnoticed (`elections-come-first`).
+    /// Returns true if one of this node's replicas has requested votes and may be about to win the
+    /// election, or may have won without this node knowing (`elections-come-first`).
     fn replica_election_pending(&self, ctx: &BusCtx<'_>) -> bool {
         let Some((replica, requested_at)) = self.replica_vote_request.filter(|_| self.is_master())
         else {
@@ -76,7 +76,8 @@ impl Bus {
             && (ctx.now.millis() < expiry || !self.received_data_since(replica, expiry))
     }
 
-    /// Returns true if `node` has sent a packet since `then`, or is no longer in the table.
+    /// Returns true if a packet has been received from `node` since the time `then`, or if `node`
+    /// is no longer in the table.
     fn received_data_since(&self, node: NodeIx, then: Millis) -> bool {
         let table = &self.table;
         table.find(node).is_none_or(|ix| table.peer(ix).data_received >= then)
@@ -102,7 +103,7 @@ impl Bus {
         }
     }
 
-    /// Takes a new config epoch because the current one collides with that of `other` (§5.11).
+    /// Takes a new config epoch because this node and `other` have the same config epoch (§5.11).
     pub(super) fn bump_colliding_epoch(&mut self, ctx: &mut BusCtx<'_>, other: PeerIx) {
         if self.rules.defects.has(Defect::CollisionsStay) {
             return;

@@ -30,7 +30,7 @@ use crate::wire::packet::{Body, MessageType, Packet};
 use sim_store::rules::{Defect, Rule, Since};
 use sim_store::time::Millis;
 
-/// Since this release, nodes without slots log PFAIL at the `notice` level.
+/// The first release in which nodes without slots log PFAIL at the `notice` level.
 const LOGS_SUSPICIONS: Since = Since::VALKEY;
 
 impl Bus {
@@ -92,7 +92,7 @@ impl Bus {
         })
     }
 
-    /// Returns the masters that made up the quorum, for the FAIL notice.
+    /// Returns the masters that formed the quorum, which are listed in the FAIL notice.
     fn fail_evidence(&self, ctx: &mut Ctx<'_>, about: PeerIx) -> FailEvidence {
         let reports = self.table.fail_reports(about).iter().map(|report| report.reporter);
         let me = self.is_master().then_some(self.myself);
@@ -127,8 +127,8 @@ impl Bus {
         self.table.fail_reports(about).len() as u32
     }
 
-    /// Adds or removes the failure report of `reporter` according to a gossip entry, and checks the
-    /// quorum if the node is reported as failing (§5.9.2).
+    /// Adds or removes a failure report based on a gossip entry from `reporter`. If the entry
+    /// reports the node as failing, also checks whether the quorum has been reached (§5.9.2).
     pub(super) fn update_failure_report(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -153,8 +153,8 @@ impl Bus {
                 let (by, node) = (ctx.ids.id(by), ctx.ids.id(subject));
                 self.log(ctx, BusLine::ReportedFailing { by, node });
             }
-            // Since Valkey 9, a report from a replica triggers the quorum check even though it does
-            // not count.
+            // Since Valkey 9, a report from a replica triggers the quorum check, even though the
+            // report does not count towards the quorum.
             if counts || in_seconds {
                 self.mark_failing_if_needed(ctx, about);
             }
@@ -165,8 +165,8 @@ impl Bus {
         }
     }
 
-    /// Flags a peer as PFAIL after it has been unresponsive for `unanswered` (§6.1). Always returns
-    /// true.
+    /// Flags a peer as PFAIL (§6.1). `unanswered` is how long the peer has been unresponsive.
+    /// Always returns true.
     pub(super) fn set_pfail(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -218,16 +218,16 @@ impl Bus {
         }
     }
 
-    /// Returns true if a version rule forbids this node to mark others as FAIL, because it is new
-    /// to the cluster (`newcomers-decide-nothing`) or was recently isolated
-    /// (`minorities-decide-nothing`).
+    /// Returns true if a version rule prevents this node from marking other nodes as FAIL. This
+    /// applies if the node is new to the cluster (`newcomers-decide-nothing`) or was recently
+    /// isolated (`minorities-decide-nothing`).
     fn is_barred_from_marking_fail(&self, ctx: &BusCtx<'_>) -> bool {
         self.rules.version.has(Rule::NewcomersDecideNothing) && self.has_incomplete_view()
             || self.was_recently_isolated(ctx, Rule::MinoritiesDecideNothing)
     }
 
-    /// Returns true if `rule` is enabled and this node was recently stalled or in a minority, so
-    /// that its PFAIL flags may only reflect its own isolation.
+    /// Returns true if `rule` is enabled and this node was recently stalled or in a minority
+    /// partition. In that case it may have flagged healthy peers as PFAIL.
     pub(super) fn was_recently_isolated(&self, ctx: &BusCtx<'_>, rule: Rule) -> bool {
         let grace_period = Millis(ctx.config.node_timeout.0 / 2);
         self.rules.version.has(rule)

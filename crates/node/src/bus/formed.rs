@@ -92,8 +92,8 @@ impl FormedCluster {
         self
     }
 
-    /// Returns the initial `nodes.conf` of member `me` as if saved at `written`, or `None` if it is
-    /// not a member (§12.1).
+    /// Returns the initial `nodes.conf` of the member `me`, as if the file had been saved at the
+    /// time `written`. Returns `None` if `me` is not a member (§12.1).
     #[must_use]
     pub fn config_text(&self, me: NodeId, written: Millis) -> Option<String> {
         self.entries().find(|entry| entry.id == me)?;
@@ -151,8 +151,9 @@ impl Bus {
         }
     }
 
-    /// Puts the node in a steady state: `links` connect it to the members, all of which have
-    /// replied recently, and the cron has run `cron_runs` times.
+    /// Puts the node in a steady state, as if it had been running for `cron_runs` cron runs. The
+    /// node is connected to the other members through `links`, and every member has replied
+    /// recently.
     pub(crate) fn settle(
         &mut self,
         ctx: &mut BusCtx<'_>,

@@ -13,10 +13,11 @@ use sim_store::rules::{Defect, Rule};
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
-/// The maximum time by which a gossiped pong may be ahead of the cached clock (§5.9.2).
+/// How far a gossiped pong time may be ahead of the cached clock (§5.9.2).
 const PONG_TOLERANCE: Millis = Millis(500);
 
-/// From this many entries on, it is faster to sample most of them in a single pass over all nodes.
+/// The minimum number of gossip entries at which sampling in a single pass over all nodes becomes
+/// faster.
 const BULK_SAMPLE_THRESHOLD: usize = 20;
 
 impl Bus {
@@ -98,7 +99,7 @@ impl Bus {
 
 /// The outcome of sampling one node for the gossip section (§4.4).
 enum Suitability {
-    /// The node is skipped and the attempt is used up.
+    /// The node is skipped, but still counts as a sampling attempt.
     Skipped,
     /// The node is skipped, and `freshnodes` is also decremented.
     Useless,
@@ -165,7 +166,8 @@ impl Bus {
         }
     }
 
-    /// Merges an entry on the slow path, for a node that either side considers failing (§5.9.2).
+    /// Merges a gossip entry for a node that the sender or the receiver considers to be failing.
+    /// This is the slow path (§5.9.2).
     #[cold]
     fn merge_suspect_entry(
         &mut self,
@@ -195,7 +197,8 @@ impl Bus {
         }
     }
 
-    /// Switches a failing node to the address at which the sender can reach it (§5.9.2).
+    /// Updates the address of a failing node to the address at which the sender can reach it
+    /// (§5.9.2).
     fn try_other_address(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, gossip: &Gossip) {
         let stored = ctx.ids.endpoint(self.table.endpoint(ix));
         let gossiped = ctx.ids.endpoint(gossip.endpoint);
@@ -352,8 +355,8 @@ mod tests {
         assert_eq!(gossip.flags, Flags::MASTER);
     }
 
-    /// Delivers gossip from node 1 to node 0 with a pong time for node 2, and returns the pong time
-    /// that node 0 then stores.
+    /// Delivers a gossip entry about node 2 from node 1 to node 0. Returns the pong time that node
+    /// 0 has stored for node 2 afterwards.
     fn gossip_pong(lab: &mut Lab, flags: Flags, second: i64) -> Millis {
         let mut ping = lab.message(1, MessageType::Ping);
         let entry = lab.gossip(2, flags);

@@ -10,7 +10,7 @@ use sim_store::id::{Endpoint, Ids, NodeId};
 use sim_store::rules::{Defect, Rule};
 use sim_store::time::Millis;
 
-/// The handshake timeout is the node timeout, but at least this long (§1.1).
+/// The minimum handshake timeout, which applies if the node timeout is shorter (§1.1).
 const MIN_HANDSHAKE_TIMEOUT: Millis = Millis(1_000);
 
 impl Bus {

@@ -48,8 +48,8 @@ impl Bus {
         let (host, human) = configured(config);
         let is_same = match self.names_of(self.myself) {
             Some(names) => names.host == host && names.human == human,
-            // This runs on every cron, and comparing empty strings with `==` takes about 100 ns
-            // when `memcmp` uses AVX-512.
+            // Avoid `==` here. This code runs on every cron tick, and comparing empty strings takes
+            // about 100 ns when `memcmp` uses AVX-512.
             None => host.is_empty() && human.is_empty(),
         };
         if !is_same {
@@ -99,7 +99,8 @@ impl AnnouncedNames {
 }
 
 impl Bus {
-    /// Stores the names in a packet's extensions, or clears the sender's names if there are none.
+    /// Stores the names that the sender announced in the packet's extensions. If the packet
+    /// contains no names, the stored names are cleared.
     pub(super) fn learn_names(&mut self, sender: PeerIx, packet: &Packet) {
         let names = packet.gossip.extensions.names.as_ref();
         if (names.is_some() || self.has_names())
@@ -117,7 +118,8 @@ mod tests {
     use sim_store::resp::{Reply, args};
     use sim_store::rules::Version;
 
-    /// Returns three masters running `version`, of which node 1 announces both names.
+    /// Returns a cluster of three masters running `version`. Node 1 announces a hostname and a
+    /// human-readable name.
     fn named(version: &str) -> Lab {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.set_version(Version::named(version).unwrap());

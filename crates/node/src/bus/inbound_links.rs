@@ -1,12 +1,12 @@
-//! Tracks inbound bus links, and repeats MEET when a peer has none.
+//! Tracks inbound bus links, and resends MEET to peers that have not opened one.
 //!
-//! Since Redis 7.0, a node keeps one inbound link per peer and closes the old one when the peer
-//! reconnects. Packets that the kernel was still retransmitting from before a partition are then
-//! lost.
+//! Since Redis 7.0, a node keeps one inbound link per peer and closes the old link when the peer
+//! reconnects. Any packets that the kernel was still retransmitting on the old link after a
+//! partition are lost.
 //!
-//! Since Valkey 8.1, a reachable peer with no inbound link is assumed to have missed the MEET or
-//! forgotten this node, so MEET is sent again. This re-adds a forgotten node immediately, because
-//! the blacklist applies only to gossip. The other nodes then keep forgetting it until the
+//! Since Valkey 8.1, a reachable peer with no inbound link is assumed to have missed the MEET or to
+//! have forgotten this node, so MEET is sent again. A forgotten node therefore rejoins immediately,
+//! because the blacklist applies only to gossip. The other nodes keep removing it again until the
 //! blacklist entry expires (§2.9).
 
 use crate::bus::{Bus, BusCtx, BusLine};
@@ -17,7 +17,8 @@ use crate::wire::packet::MessageType;
 use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
-/// MEET is repeated after a node timeout without an inbound link, but no sooner than this.
+/// The minimum time to wait for an inbound link before resending MEET. It applies if the node
+/// timeout is shorter.
 const MIN_MEET_RETRY_DELAY: Millis = Millis(1_000);
 
 /// The state of one peer's inbound link.
@@ -63,8 +64,8 @@ impl InboundLinks {
 }
 
 impl Bus {
-    /// Records the inbound link on which a known node sent a PING or MEET. A MEET that arrives
-    /// while a ping is pending means that the outbound link is broken, so that link is closed.
+    /// Records the inbound link on which a known node sent a PING or MEET. If a MEET arrives while
+    /// a ping is pending, the outbound link is assumed to be broken and is closed.
     pub(super) fn note_ping(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -76,8 +77,8 @@ impl Bus {
         if !version.has(Rule::OldConnectionsEnd) && !version.has(Rule::MeetingsAreRepeated) {
             return;
         }
-        // During a manual failover, the master sends a PING over the replica's outbound link, which
-        // must not be recorded as inbound.
+        // During a manual failover, the master sends a PING over the replica's outbound link. Do
+        // not record that link as inbound.
         if end.peer.is_none() {
             let before = self.introductions.of(sender).link.replace(end.id);
             if let Some(old) = before.filter(|&old| old != end.id)

@@ -21,7 +21,7 @@ use sim_store::slot::Slot;
 use sim_store::text::push_number;
 use sim_store::time::Millis;
 
-/// A typical upper bound on the length of a `CLUSTER NODES` line, used to size the buffer.
+/// The number of bytes reserved for each `CLUSTER NODES` line. Most lines are shorter.
 const LINE_BYTES: usize = 160;
 
 /// A snapshot of the state that `CLUSTER NODES` shows.
@@ -216,7 +216,7 @@ impl Listing {
 }
 
 fn write_ip(out: &mut String, ip: IpAddr) -> fmt::Result {
-    // Format IPv4 by hand, because it is on every line and `write!` is slow.
+    // Format IPv4 addresses by hand, because every line contains an address and `write!` is slow.
     let IpAddr::V4(ip) = ip else { return write!(out, "{ip}") };
     let [first, rest @ ..] = ip.octets();
     push_number(out, first);

@@ -1,8 +1,8 @@
 //! The level and text of every cluster log line (§13).
 //!
-//! The texts match Redis byte for byte. Each entry starts with the Redis 6.2.3 wording. An `in`
-//! clause gives the wording or level for later releases, and an `only` clause restricts a line that
-//! 6.2.3 does not have to the releases that do.
+//! The messages match Redis byte for byte. Each entry starts with the wording of Redis 6.2.3. An
+//! `in` clause overrides the wording or level for later releases. An `only` clause marks a line
+//! that does not exist in 6.2.3, and names the releases that log it.
 
 use std::fmt::{self, Write};
 use std::net::IpAddr;
@@ -318,8 +318,8 @@ impl Bus {
 }
 
 impl BusLine<'_> {
-    /// Returns true if the line is still a warning in later versions, which demote most 6.2.3
-    /// warnings to notices.
+    /// Returns true if later versions still log this line as a warning. Most warnings in Redis
+    /// 6.2.3 were later demoted to notices.
     fn stays_warning(&self) -> bool {
         matches!(
             self,
@@ -353,8 +353,8 @@ impl BusLine<'_> {
 }
 
 impl Bus {
-    /// Appends the node name in parentheses to each node ID in `line`. An unset name is empty, or
-    /// the node's address since Valkey 9.1.
+    /// Appends the node name in parentheses to each node ID in `line`. If a node has no name, the
+    /// parentheses are empty. Since Valkey 9.1, they contain the node's address instead.
     fn with_names(&self, ctx: &BusCtx<'_>, line: &str) -> String {
         const DIGITS: usize = 40;
         let has_address = NAME_DEFAULTS_TO_ADDRESS.is_in(ctx.config.version.release());

@@ -1,4 +1,5 @@
-//! Removing nodes from the table, and the blacklist that keeps forgotten nodes out (§2.5, §2.9).
+//! Removal of nodes from the table, and the blacklist that prevents forgotten nodes from being
+//! added again (§2.5, §2.9).
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::notice::{FailEvidence, Suspicion};

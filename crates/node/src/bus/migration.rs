@@ -73,8 +73,8 @@ impl Bus {
 
     /// Returns true if some master is orphaned and this node's master has the most replicas.
     pub(super) fn is_migration_candidate(&mut self, config: &Config) -> bool {
-        // Migration needs at least two working replicas here. Checking that first saves most
-        // clusters a scan of all masters.
+        // A replica can migrate only if its master has at least two working replicas. Check this
+        // first, because in most clusters it avoids a scan of all masters.
         let working = |master| self.working_replicas(master, Flags::FAIL);
         let can_be_spared = self.my_master().is_some_and(|master| working(master) >= 2);
         if !config.allow_replica_migration || !can_be_spared {
@@ -86,7 +86,7 @@ impl Bus {
             && spares.own_master_replicas == spares.max_replicas
     }
 
-    /// Migrates to an orphaned master if this replica is first in line
+    /// Migrates this replica to an orphaned master if it is the first candidate
     /// (`clusterHandleSlaveMigration`, §8.7).
     fn migration_step(&mut self, ctx: &mut BusCtx<'_>, most: usize) {
         let Some(master) = self.my_master().filter(|_| self.state_ok) else { return };
@@ -99,13 +99,15 @@ impl Bus {
         let (target, before) = self.find_target(ctx, most);
         let skips_dead_replicas = self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
         let Some(target) = target.filter(|_| before == 0 || skips_dead_replicas) else { return };
-        // A connection still looks alive early in a partition. With `disconnected-replicas-stay`,
-        // the wait is therefore measured up to the last packet from the master.
+        // At the start of a partition, the connection to the master still appears to be up. With
+        // `disconnected-replicas-stay`, only the time until the last packet from the master counts
+        // towards the migration delay.
         let last_packet = self.table.peer(master).data_received;
         let now = if is_cautious { last_packet } else { ctx.now.millis() };
         let orphaned_for = now - self.table.history(target).orphaned_time;
-        // An earlier candidate may be alive but unaware of the orphan. Each later candidate waits
-        // one more node timeout, which is long enough to learn of a migration (§7.4.3).
+        // An earlier candidate may be alive but not know about the orphaned master. Each later
+        // candidate therefore waits for one more node timeout, which is long enough to find out
+        // whether an earlier candidate has migrated (§7.4.3).
         let delay = ctx.config.timing().replica_migration_delay();
         if orphaned_for > delay + ctx.config.node_timeout.times(before) {
             self.log(ctx, BusLine::Migrating { to: self.id_of(ctx.ids, target) });
@@ -116,9 +118,11 @@ impl Bus {
         }
     }
 
-    /// Returns the first orphaned master and the number of candidates ahead of this replica. The
-    /// candidates are the replicas of the masters with the most replicas, including failed ones
-    /// (15.24), ordered by node ID.
+    /// Returns the first orphaned master and the number of migration candidates that come before
+    /// this replica.
+    ///
+    /// A replica is a candidate if its master has the highest number of replicas, even if the
+    /// replica has failed (15.24). Candidates are ordered by node ID.
     fn find_target(&mut self, ctx: &BusCtx<'_>, most: usize) -> (Option<PeerIx>, i64) {
         let now = ctx.now.millis();
         let mut target = None;
@@ -157,8 +161,8 @@ mod tests {
     use crate::lab::{Lab, id};
     use sim_store::rules::Version;
 
-    /// Returns a converged cluster in which master 0 has replicas 3 and 6, master 1 has 4 and 7,
-    /// and master 2 has 5.
+    /// Returns a converged cluster with three masters. Nodes 3 and 6 replicate node 0, nodes 4 and
+    /// 7 replicate node 1, and node 5 replicates node 2.
     fn converged() -> Lab {
         let mut lab = Lab::formed(3, 5, 1_000);
         lab.run(4_000);

@@ -173,14 +173,14 @@ pub struct Bus {
     /// Cached master counts, used to compute the cluster state (§6.6).
     pub masters: MasterCountCache,
     pub shards: Shards,
-    /// Tracks which sibling replicas have seen their master fail.
+    /// Tracks which sibling replicas have marked their master as FAIL.
     pub siblings: Siblings,
     /// Tracks incoming pings, to detect an incomplete handshake.
     pub introductions: InboundLinks,
     /// Targets of `CLUSTER MEET` that have not yet sent a packet under their real ID.
     meet_targets: Vec<PeerIx>,
-    /// Recently imported slots, each with its source node and the time until which the source's
-    /// claims are rejected (`imports-are-defended`).
+    /// Recently imported slots. Each entry holds the source node and the time until which that
+    /// node's claims to the slot are rejected (`imports-are-defended`).
     imported: BTreeMap<Slot, (PeerIx, Millis)>,
     /// Slots that their owner no longer claims (`owner_not_claiming_slot` in Redis).
     unclaimed: BTreeSet<Slot>,
@@ -188,7 +188,7 @@ pub struct Bus {
     host_names: HostNames,
     /// Byte counters for `CLUSTER INFO`.
     bytes: BusBytes,
-    /// The view as last published to observers, or `None` if there are none.
+    /// The view that was last published to observers, or `None` if there are no observers.
     pub told: Option<Box<PublishedView>>,
     /// Disables the cron's shortcuts, so that tests can compare it with a full scan of all peers.
     #[cfg(test)]
@@ -196,8 +196,8 @@ pub struct Bus {
 }
 
 impl Bus {
-    /// Creates the state that precedes loading `nodes.conf` (§2.6). The node table is empty and
-    /// does not contain `myself` yet.
+    /// Creates the initial bus state, before `nodes.conf` is loaded (§2.6). The node table is empty
+    /// and does not contain `myself` yet.
     #[must_use]
     pub fn new(
         rules: Rules,

@@ -81,8 +81,8 @@ impl NodesConfEntry {
         }
     }
 
-    /// Formats the entry as a connected node whose last pong was at `written` (§12.1). Open slots
-    /// are omitted.
+    /// Formats the entry as a line of `nodes.conf` (§12.1). The node is shown as connected, with
+    /// `written` as the time of its last pong. Migrating and importing slots are omitted.
     #[must_use]
     pub fn line(&self, is_myself: bool, written: Millis) -> String {
         let flags = if is_myself { self.flags | Flags::MYSELF } else { self.flags };

@@ -37,7 +37,8 @@ impl Bus {
         slots.importing.extend(open.importing.iter().filter_map(known));
     }
 
-    /// Repoints open slots to the new master if their source or target has become a replica.
+    /// Updates each migrating or importing slot whose source or target has become a replica, so
+    /// that the slot refers to the new master.
     pub(super) fn follow_open_slots(&mut self) {
         if !self.rules.version.has(Rule::ImportsFollowFailovers) {
             return;

@@ -37,8 +37,8 @@ impl Bus {
         })
     }
 
-    /// Starts as a lone master because there is no `nodes.conf`, and saves the first one (§12.3.1,
-    /// §12.1).
+    /// Starts this node as a lone master when no `nodes.conf` exists, and creates the file
+    /// (§12.3.1, §12.1).
     pub(crate) fn begin_alone(&mut self, ctx: &mut BusCtx<'_>, given_id: Option<NodeId>) {
         let me = given_id.unwrap_or_else(|| NodeId::random(&mut self.identity_draws));
         let (node, flags) = (ctx.ids.intern(me), Flags::MYSELF | Flags::MASTER);
@@ -84,8 +84,8 @@ impl Bus {
         Ok(())
     }
 
-    /// Ignores unknown nodes in gossip for a minute after a restart, because the blacklist was lost
-    /// (`restarted-nodes-add-none`).
+    /// Makes this node ignore unknown nodes in gossip for one minute after a restart, because the
+    /// blacklist does not survive a restart (`restarted-nodes-add-none`).
     pub(crate) fn note_restart(&mut self, now: Millis) {
         if self.rules.version.has(Rule::RestartedNodesAddNone) {
             self.gossip_adds_ignored_until = now + FORGOTTEN_FOR;
@@ -124,8 +124,8 @@ impl Bus {
         ix
     }
 
-    /// Returns the config epoch to load for an entry. In Redis 6.2.3 a replica gets its master's
-    /// epoch, because that is the value on its line.
+    /// Returns the config epoch to load for an entry. In Redis 6.2.3, a replica loads its master's
+    /// epoch, because `nodes.conf` stores the master's epoch on the replica's line.
     pub(super) fn loaded_epoch(&self, entry: &NodesConfEntry) -> Epoch {
         match entry.flags.is_replica() && self.rules.version.has(Rule::ReplicasLoadNoEpoch) {
             true => Epoch(0),
@@ -133,7 +133,8 @@ impl Bus {
         }
     }
 
-    /// Looks up a node, or adds it without flags if it is referenced before its own line (§12.3.3).
+    /// Looks up a node by ID. If `nodes.conf` refers to the node before defining it, the node is
+    /// added with no flags (§12.3.3).
     fn known_or_new(&mut self, ids: &mut Ids, id: NodeId, now: Millis) -> PeerIx {
         let node = ids.intern(id);
         match self.table.find(node) {
@@ -149,7 +150,8 @@ impl Bus {
         ctx.out.effects.push(Effect::SaveConfig { text, fsync });
     }
 
-    /// Replaces the ports loaded for this node with the configured ones, keeping the IP (§12.3.11).
+    /// Overrides this node's ports from `nodes.conf` with the configured ports. The IP is left
+    /// unchanged (§12.3.11).
     pub(crate) fn take_configured_ports(&mut self, ctx: &mut BusCtx<'_>) {
         let me = self.myself;
         let ip = ctx.ids.endpoint(self.table.endpoint(me)).ip;
@@ -159,8 +161,8 @@ impl Bus {
         self.sync_nofailover(ctx.config);
     }
 
-    /// Reconciles slot ownership with the slots for which keys were loaded from disk. Returns the slots whose keys must be
-    /// deleted (§12.4).
+    /// Checks the keys loaded from disk against the slot assignments, and reconciles any
+    /// differences. Returns the slots whose keys must be deleted (§12.4).
     pub(crate) fn verify_slots(&mut self, ctx: &mut BusCtx<'_>, with_keys: &[Slot]) -> Vec<Slot> {
         let me = self.myself;
         let claims_none =

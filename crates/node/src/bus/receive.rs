@@ -38,7 +38,8 @@ impl Bus {
         is_old
     }
 
-    /// Processes a packet (§5.1). Returns the pub/sub message to deliver, if it carries one.
+    /// Processes a packet (§5.1). If the packet contains a pub/sub message, returns that message
+    /// for delivery.
     pub(crate) fn receive<'p>(
         &mut self,
         ctx: &mut BusCtx<'_>,

@@ -80,7 +80,7 @@ impl Bus {
         }
     }
 
-    /// Marks a node as a master and logs the change, in releases that do (§5.7).
+    /// Marks a node as a master. Some releases also log the role change (§5.7).
     pub(super) fn make_master(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         if !self.table.flags(ix).is_master() {
             let (node, shard) = self.id_and_shard(ctx.ids, ix);
@@ -89,8 +89,10 @@ impl Bus {
         self.set_as_master(ix);
     }
 
-    /// Makes this node a replica of `master` (`clusterSetMaster`, §5.12). As in Redis, an assertion
-    /// crashes the node if it owns slots, which even a replica can after `CLUSTER ADDSLOTS`.
+    /// Makes this node a replica of `master` (`clusterSetMaster`, §5.12).
+    ///
+    /// As in Redis, the node crashes with a failed assertion if it owns slots. Even a replica can
+    /// own slots after `CLUSTER ADDSLOTS`.
     pub(crate) fn set_my_master(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         let me = self.myself;
         if master == me {
@@ -110,7 +112,8 @@ impl Bus {
         self.table.peer_mut(me).set_replica_of(Some(master));
         self.add_replica(master, me);
         let is_other_shard = self.rules.version.has_shards() && !self.same_shard(master, me);
-        // Versions that replicate open slots keep them as long as the node stays in the same shard.
+        // In versions that replicate open slots, the slots remain open as long as the node stays in
+        // the same shard.
         if is_other_shard || !self.rules.version.has(Rule::ReplicasKnowOpenSlots) && was_master {
             self.slots.close_all();
         }

@@ -72,7 +72,7 @@ impl Bus {
     }
 
     /// Sends a PING, PONG or MEET with a gossip section (`clusterSendPing`, §4.4). `to` is the peer
-    /// if `link` is an outbound link.
+    /// for an outbound link, and `None` for an inbound link.
     pub(super) fn send_heartbeat(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -169,8 +169,8 @@ impl Bus {
         self.multicast(ctx, MessageType::Module, &body, in_shard);
     }
 
-    /// Sends `to` an UPDATE with the slots and config epoch of `about`, if there is a link
-    /// (§5.6.7).
+    /// Sends an UPDATE message with the slots and config epoch of `about` to the node `to`. Does
+    /// nothing if there is no link to that node (§5.6.7).
     pub(super) fn send_update(&mut self, ctx: &mut BusCtx<'_>, to: PeerIx, about: PeerIx) {
         let Some(link) = self.table.link(to) else { return };
         let mut packet = self.message(ctx, MessageType::Update);

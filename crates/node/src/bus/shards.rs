@@ -51,7 +51,7 @@ impl Bus {
         self.shard(one).is_some() && self.shard(one) == self.shard(other)
     }
 
-    /// Assigns the initial shards: one for each master and its replicas.
+    /// Creates one shard for each master and assigns the master and its replicas to it.
     pub(crate) fn init_shards(&mut self) {
         if !self.rules.version.has_shards() {
             return;
@@ -147,8 +147,8 @@ impl Bus {
         }
         let is_replaced = version.has(Rule::ReplacedHeirsGetNothing) && {
             let followed = known.peer(new_master).replica_of();
-            // A replica's header carries its master's epoch, which the sender may have mistaken for
-            // the replica's own (§4.2).
+            // A replica's header contains its master's config epoch, so the sender may have
+            // mistaken that value for the replica's own epoch (§4.2).
             followed.is_some_and(|master| {
                 let epoch = known.peer(master).config_epoch;
                 epoch > claimed_epoch || epoch == claimed_epoch && master != sender
@@ -170,8 +170,8 @@ impl Bus {
         self.todo.add(Todo::SAVE | Todo::UPDATE);
     }
 
-    /// Records the shard that the sender announces. If the sender is this node's master, this node
-    /// adopts the shard too.
+    /// Records the shard ID that the sender announces. If the sender is this node's master, this
+    /// node joins the same shard.
     pub(super) fn learn_shard(&mut self, sender: PeerIx, packet: &Packet) {
         let shard = packet.gossip.extensions.shard;
         if shard.is_some() && self.rules.version.has_shards() {
@@ -182,7 +182,7 @@ impl Bus {
         }
     }
 
-    /// Transfers a demoted master's slots to the node in its shard that it now replicates.
+    /// Transfers the slots of a demoted master to its successor in the same shard.
     fn hand_over(
         &mut self,
         ctx: &mut BusCtx<'_>,

@@ -53,7 +53,8 @@ impl Bus {
             && self.table.replicas(master).iter().all(knows)
     }
 
-    /// Reacts to a node being marked as FAIL, if that node is this replica's master.
+    /// Called when a node is marked as FAIL. If that node is this replica's master, records the
+    /// failure and, in some versions, schedules the failover step immediately.
     pub(super) fn check_master_failure(&mut self, ix: PeerIx) {
         if self.is_master() || self.my_master() != Some(ix) {
             return;
@@ -66,8 +67,8 @@ impl Bus {
         }
     }
 
-    /// Abandons the running election if another node has a config epoch at least as high as the
-    /// election's, since it can no longer be won.
+    /// Abandons the running election if another node's config epoch has reached the epoch of the
+    /// election. Such an election can no longer be won.
     pub(super) fn abandon_stale_election(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -87,7 +88,7 @@ impl Bus {
         }
     }
 
-    /// Resets the election state after a role change, in versions that do so.
+    /// Resets the election state after a role change, if the simulated version does so.
     pub(super) fn reset_election(&mut self) {
         if self.rules.version.has(Rule::FailureMarksEnd) {
             self.siblings = Siblings::default();

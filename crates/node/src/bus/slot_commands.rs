@@ -9,8 +9,10 @@ use sim_store::rules::{Defect, Rule, Since};
 use sim_store::slot::Slot;
 use sim_store::time::Millis;
 
-/// A command that was blocked by a pause runs after `nodes.conf` has been saved, so Valkey saves
-/// again before it broadcasts.
+/// The releases that save `nodes.conf` before announcing an imported slot.
+///
+/// A command that was blocked by a client pause runs after the regular save, so Valkey saves the
+/// file again before it broadcasts.
 const SAVES_BEFORE_ANNOUNCING_IMPORT: Since = Since::VALKEY;
 
 /// The actions of CLUSTER SETSLOT.

@@ -17,10 +17,10 @@ use sim_store::slot::{SLOTS, Slot, SlotSet};
 /// The owner of each slot, plus the migrating and importing slots.
 #[derive(Debug, Clone)]
 pub struct SlotMap {
-    /// Owners indexed by slot, with `NO_OWNER` for unassigned. The array is split into chunks so that
-    /// a write copies only one of them.
+    /// The owner of each slot, or `NO_OWNER` if the slot is unassigned. The array is split into
+    /// chunks so that a write only has to copy one chunk.
     owner: [Arc<OwnerChunk>; PARTS],
-    /// The slots whose owner differs from that of the previous slot, which is where ranges start.
+    /// The slots at which a new range starts, because the previous slot has a different owner.
     boundaries: Arc<SlotSet>,
     assigned: u16,
     /// Incremented on every ownership change.
@@ -38,7 +38,7 @@ const PART_LEN: usize = SLOTS as usize / PARTS;
 
 const NO_OWNER: u16 = u16::MAX;
 
-/// An all-unassigned chunk, shared by every new map.
+/// A chunk in which every slot is unassigned. All new maps share it.
 static UNASSIGNED: LazyLock<Arc<OwnerChunk>> = LazyLock::new(|| Arc::new([NO_OWNER; PART_LEN]));
 static NO_BORDERS: LazyLock<Arc<SlotSet>> = LazyLock::new(Arc::default);
 
@@ -234,7 +234,7 @@ impl Bus {
         }
     }
 
-    /// Unassigns all slots of a node and returns their number (§2.7).
+    /// Unassigns all of a node's slots and returns how many there were (§2.7).
     pub fn del_node_slots(&mut self, of: PeerIx) -> u16 {
         let peer = self.table.peer(of);
         let count = peer.slot_count;

@@ -107,8 +107,8 @@ impl Bus {
         }
     }
 
-    /// Returns true if the state should be `ok`. Also updates `size` and the last time in a
-    /// minority (§6.6).
+    /// Returns true if the cluster state should be `ok` (§6.6). Also updates `size` and, if this
+    /// node is in a minority partition, `among_minority`.
     fn wanted_state(&mut self, config: &Config, now: Millis) -> bool {
         let masters = self.masters();
         self.size = masters.all;

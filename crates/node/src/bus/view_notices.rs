@@ -19,7 +19,8 @@ use sim_store::slot::owners::{OwnedRun, Owners};
 /// The view as last published to observers.
 #[derive(Debug, Clone, Default)]
 pub struct PublishedView {
-    /// The observer generation that this view was published to. A new observer changes it.
+    /// The observer generation that this view was published to. The generation changes whenever an
+    /// observer is attached.
     audience: u32,
     /// The change counters of the node table and the slot map at the time of publication.
     topology: Option<u64>,

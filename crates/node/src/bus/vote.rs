@@ -29,8 +29,8 @@ use sim_store::id::NodeId;
 use sim_store::rules::{Defect, Rule};
 
 impl Bus {
-    /// Returns true if the master that this node replaced by a takeover may still be voting for the
-    /// same shard (`takeovers-have-no-vote`).
+    /// Returns true if this node replaced a master with a takeover, and the old master may still be
+    /// voting on behalf of the same shard (`takeovers-have-no-vote`).
     fn old_master_may_vote(&self) -> bool {
         let follows_me = |old| self.table.peer(old).replica_of() == Some(self.myself);
         self.rules.version.has(Rule::TakeoversHaveNoVote)
@@ -163,8 +163,8 @@ mod tests {
     use sim_store::rules::Version;
     use sim_store::time::{Millis, Span};
 
-    /// Returns a cluster in which all other nodes have marked master 0 as FAIL, and a vote request
-    /// from its replica 3.
+    /// Returns a cluster in which all other nodes have marked node 0 as FAIL, along with a vote
+    /// request from node 3, which replicates node 0.
     fn failed_master_and_request() -> (Lab, Packet) {
         let mut lab = Lab::formed(3, 3, 1_000);
         lab.run(4_000);

@@ -14,7 +14,8 @@ impl Config {
         self.kept.get("cluster-slot-stats-enabled").is_some_and(|value| value != "no")
     }
 
-    /// Returns how many bytes the destination may lag behind when the source pauses writes.
+    /// Returns the maximum replication lag, in bytes, at which the source of a slot migration may
+    /// pause writes.
     pub(crate) fn slot_handoff_max_lag(&self) -> u64 {
         let bytes = self.later_number("cluster-slot-migration-handoff-max-lag-bytes");
         u64::try_from(bytes).unwrap_or_default()

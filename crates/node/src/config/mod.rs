@@ -52,7 +52,7 @@ pub struct Config {
     pub announce_bus_port: u16,
     pub appendonly: bool,
     pub append_fsync: AppendFsync,
-    /// RDB save points. If there are none, `SHUTDOWN` does not save either.
+    /// The RDB save points. If the list is empty, `SHUTDOWN` also skips saving.
     pub save: Vec<SavePoint>,
     /// `repl-ping-replica-period`, in seconds.
     pub repl_ping_replica_period: i64,
@@ -209,8 +209,8 @@ impl Config {
         config
     }
 
-    /// Switches to another version, and applies that version's defaults to directives that the
-    /// config file does not set.
+    /// Switches to another version. Directives that are not set in the config file take the new
+    /// version's defaults.
     pub fn upgrade(&mut self, version: Version) {
         self.version = version;
         let is_set =
@@ -303,7 +303,7 @@ impl Config {
 /// Looks up a Redis 6.2 directive by name or alias, ignoring case.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static Directive> {
-    /// An index, because every node looks up several directives at startup.
+    /// An index of the directives by name. Every node looks up several directives at startup.
     static BY_NAME: LazyLock<BTreeMap<&str, &Directive>> = LazyLock::new(|| {
         let named =
             |directive: &'static Directive| directive.names().map(move |name| (name, directive));

@@ -9,7 +9,7 @@ use sim_store::text::number;
 #[derive(Debug, Clone, Copy)]
 pub enum SettingKind {
     YesNo,
-    /// Only `no`, because `yes` needs a feature that the simulated build lacks.
+    /// Accepts only `no`, because `yes` requires a feature that the simulated build does not have.
     No,
     /// An integer in an inclusive range.
     Integer(i64, i64),
@@ -24,13 +24,13 @@ pub enum SettingKind {
     FileName,
     /// An IP address or the empty string.
     Address,
-    /// Pairs of seconds and changes.
+    /// A list of save points, each given as a number of seconds and a number of changes.
     SavePoints,
     /// Groups of a client class, a hard limit, a soft limit and a number of seconds.
     OutputLimits,
     /// Keyspace notification flags.
     Events,
-    /// Only the empty string, because `replicaof` is not allowed in cluster mode.
+    /// Accepts only the empty string, because `replicaof` is not allowed in cluster mode.
     NoMaster,
 }
 

@@ -169,7 +169,8 @@ const SAVE: Directive = special(
     },
 );
 
-/// Client classes that a new value omits keep their current limits.
+/// The `client-output-buffer-limit` directive. Client classes that are missing from a new value
+/// keep their current limits.
 const OUTPUT_LIMITS: Directive = special(
     "client-output-buffer-limit",
     SettingKind::OutputLimits,

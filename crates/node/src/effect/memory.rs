@@ -1,9 +1,11 @@
 //! The memory budget shared by all nodes in a run.
 //!
-//! Exact accounting would slow down every write, so the ledger keeps an upper bound instead. The
-//! bound is the result of the last census, which walks all data, plus an estimate of everything
-//! allocated since. Freed memory is only noticed by the next census, which is rare unless the bound
-//! approaches the limit.
+//! Exact accounting would slow down every write, so `MemoryLedger` keeps an upper bound instead.
+//! From time to time, a *census* walks all data to count the memory in use. The bound is the result
+//! of the last census plus an estimate of everything allocated since then.
+//!
+//! Freed memory is not accounted for until the next census. A census is rare unless the bound is
+//! close to the limit.
 
 use std::fmt;
 
@@ -45,22 +47,21 @@ impl MemoryExceeded {
 #[derive(Debug, Clone)]
 pub struct MemoryLedger {
     limit: u64,
-    /// The result of the last census.
+    /// The result of the last census, which is an exact count of the memory in use.
     counted: MemoryTally,
-    /// The estimated bytes allocated since the last census.
+    /// The estimated number of bytes allocated since memory use was last counted exactly.
     charged: u64,
     work: u64,
-    /// The number of commands since the last census.
+    /// The number of commands since memory use was last counted exactly.
     commands: u64,
-    /// True if a census must run before the next command.
+    /// True if memory use must be recounted before the next command.
     wants_census: bool,
-    /// True if an allocation has been refused since the last census, or that census exceeded the
-    /// limit.
+    /// True if the last census exceeded the limit, or if an allocation has been refused since then.
     is_tight: bool,
     refusals: u64,
-    /// The heap size of the running script, which a census does not cover.
+    /// The heap size of the running script, which is not included in `counted`.
     pub(crate) script_heap: u64,
-    /// The size of the running transaction's replies, which a census does not cover.
+    /// The size of the running transaction's replies, which is not included in `counted`.
     pub(crate) transaction_replies: u64,
 }
 
@@ -87,7 +88,7 @@ impl MemoryLedger {
         }
     }
 
-    /// Returns an upper bound of the memory in use.
+    /// Returns an upper bound on the memory in use.
     #[inline]
     pub fn used(&self) -> u64 {
         self.counted.bytes + self.charged + self.script_heap + self.transaction_replies
@@ -99,8 +100,8 @@ impl MemoryLedger {
         self.limit.saturating_sub(self.used())
     }
 
-    /// Returns the amount by which small allocations may exceed the limit. Without this slack, a
-    /// nearly full budget would need a census for every command.
+    /// Returns the amount by which small allocations may exceed the limit. Without this slack,
+    /// memory use would have to be recounted for every command when the budget is nearly exhausted.
     #[inline]
     pub fn slack(&self) -> u64 {
         self.limit / 32
@@ -120,20 +121,21 @@ impl MemoryLedger {
         self.note_work(bytes);
     }
 
-    /// Records work that is equivalent to allocating this many bytes.
+    /// Records an amount of work, measured as the number of bytes that would cost as much to
+    /// allocate.
     #[inline]
     pub(crate) fn note_work(&mut self, bytes: u64) {
         self.work = self.work.wrapping_add(bytes);
     }
 
-    /// Returns the wrapping sum of all charges and other work. Its growth counts towards a script's
-    /// cost.
+    /// Returns the total of all allocations and other recorded work. The counter wraps on overflow.
+    /// Any increase while a script is running is added to the cost of that script.
     #[cfg(feature = "scripts")]
     pub(crate) fn work(&self) -> u64 {
         self.work
     }
 
-    /// Records that an allocation does not fit.
+    /// Records that an allocation was refused, and returns the error.
     #[cold]
     pub fn refuse(&mut self) -> MemoryExceeded {
         self.refusals += 1;
@@ -152,7 +154,8 @@ impl MemoryLedger {
         self.refusals
     }
 
-    /// Records a write, which may have freed memory that refused commands are waiting for.
+    /// Records a write. The write may have freed memory, so a recount is scheduled if the budget is
+    /// tight.
     #[inline]
     pub(crate) fn note_write(&mut self) {
         self.wants_census |= self.is_tight;
@@ -163,16 +166,18 @@ impl MemoryLedger {
         self.wants_census |= self.used() > self.slack();
     }
 
-    /// Returns true if the estimates have grown so large that a census has to replace them.
+    /// Returns true if the estimated allocations have grown so large that memory use has to be
+    /// recounted.
     #[inline]
     pub fn is_census_due(&self) -> bool {
         self.charged > self.slack() && (self.charged > self.limit / 8 || self.available() == 0)
     }
 
-    /// Counts a command, and returns true if a census should precede it.
+    /// Records the start of a command. Returns true if memory use should be recounted before the
+    /// command runs.
     #[inline]
     pub fn begin_command(&mut self) -> bool {
-        /// The amortised census cost allowed per command, in objects.
+        /// The number of objects that a census may visit per command, on average.
         const OBJECTS_PER_COMMAND: u64 = 4;
         self.commands += 1;
         self.wants_census
@@ -180,16 +185,18 @@ impl MemoryLedger {
                 && self.commands * OBJECTS_PER_COMMAND + 1_000 >= self.counted.objects
     }
 
-    /// Replaces one node's part of the bound with its exact size.
+    /// Replaces the estimated memory use of one node with the exact value.
     pub(crate) fn correct(&mut self, estimate: u64, exact: u64) {
         self.counted.bytes = (self.counted.bytes + self.charged).saturating_sub(estimate) + exact;
         self.charged = 0;
         self.wants_census = true;
     }
 
-    /// Replaces the bound with the result of a census, and records a refusal if that exceeds the limit.
+    /// Replaces the estimate with an exact count of the memory in use. If the count exceeds the
+    /// limit, a refusal is recorded.
     pub fn settle(&mut self, counted: MemoryTally) {
-        // Large charges are often for messages in flight, which are gone by the next command.
+        // Large allocations are often messages in flight, which will have been freed by the next
+        // command.
         self.wants_census = self.charged > self.slack();
         (self.counted, self.charged, self.commands, self.is_tight) = (counted, 0, 0, false);
         if counted.bytes > self.limit {
@@ -206,7 +213,8 @@ impl Footprint for Effect {
             Effect::Frame(_, frame) => frame.reply.tally(tally),
             Effect::Reply(_, reply) => reply.tally(tally),
             Effect::Call { requests, .. } => tally.all(requests),
-            // Log lines and notices exist only for observers, which must not affect the run.
+            // Ignore log lines and notices. They are emitted only when an observer is attached, and
+            // observers must not affect the run.
             _ => {}
         }
     }

@@ -16,8 +16,8 @@ use sim_store::rules::Version;
 use sim_store::slot::Slot;
 use sim_store::time::{Millis, Span};
 
-/// A decision by a node, or a change in its view. Each variant is from the perspective of the
-/// emitting node.
+/// A notification that a node has made a decision or changed its view of the cluster. Each variant
+/// is described from the perspective of the node that emits it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Notice {
     /// A peer was flagged as PFAIL (§6.1).
@@ -45,7 +45,7 @@ pub enum Notice {
     },
     /// This replica cannot start an election because its data is too old (§8.2.2).
     DataTooOld {
-        /// The data age, less one node timeout.
+        /// The age of the data, minus one node timeout.
         age: Millis,
         /// The maximum age allowed by the validity factor.
         allowed: Millis,
@@ -94,7 +94,7 @@ pub enum Notice {
         epoch: Epoch,
         by: PromotionBasis,
     },
-    /// This master paused writes for a manual failover by the given replica (§8.5.4).
+    /// This master paused writes because the given replica requested a manual failover (§8.5.4).
     Yields(NodeIx),
     /// This replica migrated to an orphaned master (§8.7).
     Migrated {
@@ -130,7 +130,7 @@ pub enum Notice {
     Flushed,
     /// This node's own ID, emitted at startup and after a hard reset (§9.21.5).
     Myself(NodeIx),
-    /// A node in handshake was added under this temporary ID (§3.8).
+    /// A node was added under this temporary ID at the start of a handshake (§3.8).
     Stranger(NodeIx),
     /// A node was added to the table under its real ID.
     Known(NodeIx),
@@ -171,7 +171,8 @@ pub enum Notice {
     Stalled(Millis),
     /// The process is about to block for this long because of `DEBUG SLEEP`.
     Asleep(Span),
-    /// The node received an administrative command. The notices that follow are its consequences.
+    /// The node received an administrative command. The notices that follow describe the effects of
+    /// the command.
     Ordered(AdminCommand),
     /// The administrative command succeeded.
     Obeyed(AdminCommand),
@@ -263,7 +264,7 @@ impl From<&Config> for Settings {
 pub enum Suspicion {
     /// A ping went unanswered, and no other packet arrived, for longer than the node timeout.
     Silent {
-        /// The length of the silence, by the local clock.
+        /// How long the peer has been unresponsive, according to the local clock.
         unanswered: Millis,
         /// The node timeout.
         allowed: Millis,
@@ -306,7 +307,7 @@ pub enum Coverage {
     OwnerFailed(NodeIx),
 }
 
-/// The basis on which a replica was promoted.
+/// How a replica was promoted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PromotionBasis {
     /// A majority of masters voted for the replica.
@@ -322,7 +323,8 @@ pub enum PromotionBasis {
 /// The reason why a master refused a vote (§8.4).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denial {
-    /// The request's epoch, given here, is lower than the voter's `currentEpoch`.
+    /// The request's epoch is lower than the voter's `currentEpoch`. The value is the request's
+    /// epoch.
     OldRequest(Epoch),
     /// The voter has already voted in this epoch.
     AlreadyVoted,
@@ -334,9 +336,11 @@ pub enum Denial {
     MasterUp,
     /// The voter has just started and its cluster state is not `ok` yet (Valkey 9.1).
     JustStarted,
-    /// The voter recently voted for a replica of the same master, and must wait this much longer.
+    /// The voter recently voted for a replica of the same master. The value is the time left until
+    /// it can vote again.
     TooSoon(Millis),
-    /// A requested slot is owned by a node with this higher config epoch.
+    /// A requested slot is owned by a node with a higher config epoch. The values are the slot and
+    /// the owner's epoch.
     OldSlot(Slot, Epoch),
 }
 

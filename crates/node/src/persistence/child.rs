@@ -81,10 +81,10 @@ pub(crate) enum Started {
     Not,
 }
 
-/// The range of the fixed cost of a background save, as measured with an empty dataset.
+/// The minimum and maximum fixed cost of a background save, measured with an empty dataset.
 const SAVE_BASE: (Span, Span) = (Span::micros(1_200), Span::micros(2_600));
-/// The range of the fixed cost of an AOF rewrite, as measured. It includes the 20 ms that the child
-/// waits for the parent's last changes.
+/// The minimum and maximum fixed cost of an AOF rewrite, based on measurements. This includes the
+/// 20 ms that the child spends waiting for the last changes from the parent.
 const REWRITE_BASE: (Span, Span) = (Span::millis(25), Span::millis(30));
 /// The time that a streaming child takes to exit after it has sent everything.
 const CHILD_EXIT_DELAY: Span = Span::micros(300);
@@ -277,8 +277,8 @@ impl Node {
         }
     }
 
-    /// Kills the saving child, if there is one and it is still running. The next cron reaps it as
-    /// usual.
+    /// Kills the child that is saving the dataset, if it is still running. The next cron run reaps
+    /// the child as usual.
     pub(crate) fn kill_save(&mut self) {
         let child = self.server.storage.child.as_mut();
         if let Some(child) = child.filter(|child| child.task != ChildTask::Rewrite) {
@@ -294,8 +294,8 @@ impl Node {
         }
     }
 
-    /// Kills a running `BGSAVE`, because the master's dataset is about to replace the one being
-    /// saved (A.9).
+    /// Kills a running `BGSAVE`, because the dataset being saved is about to be replaced with the
+    /// master's dataset (A.9).
     pub(crate) fn kill_save_before_load(&mut self, ctx: &mut Ctx<'_>) {
         let child = self.server.storage.child.as_ref();
         let Some(pid) = child.filter(|child| child.task == ChildTask::Save).map(|child| child.pid)

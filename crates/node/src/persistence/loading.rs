@@ -110,8 +110,8 @@ impl Loading {
         )
     }
 
-    /// Returns the keys that the append-only file holds during the load, which are those from
-    /// before it started.
+    /// Returns the keys that the append-only file contains during the load. These are the keys from
+    /// before the load started.
     pub(crate) fn keys_on_disk(&self) -> &Keyspace {
         match self.purpose {
             LoadPurpose::Start => &self.dump.keys,
@@ -119,7 +119,8 @@ impl Loading {
         }
     }
 
-    /// Like [`keys_on_disk`](Loading::keys_on_disk), but consumes the load when the process dies.
+    /// Like [`keys_on_disk`](Loading::keys_on_disk), but takes ownership of the keys. Used when the
+    /// process dies.
     pub(crate) fn into_surviving_keys(self) -> Keyspace {
         match self.purpose {
             LoadPurpose::Start => Arc::unwrap_or_clone(self.dump).keys,
@@ -128,8 +129,8 @@ impl Loading {
     }
 }
 
-/// Returns the artificial delay for `keys` keys at `delay` microseconds each. A negative `delay`
-/// means one microsecond for that many keys.
+/// Returns the artificial delay for processing `keys` keys at `delay` microseconds per key. A
+/// negative value of `-n` means one microsecond for every `n` keys.
 pub(crate) fn key_delay(keys: usize, delay: i64) -> Span {
     let keys = keys as u64;
     match u64::try_from(delay) {
@@ -143,8 +144,8 @@ impl Node {
         self.loading.is_some()
     }
 
-    /// Returns true if the node accepts bus connections. It does not while it loads at startup
-    /// (15.37).
+    /// Returns true if the node accepts bus connections. Connections are not accepted while the
+    /// dataset is being loaded at startup (15.37).
     pub fn accepts_bus_links(&self) -> bool {
         self.loading.as_ref().is_none_or(|loading| !loading.is_at_start())
     }
@@ -184,7 +185,8 @@ impl Node {
         source: LoadSource,
         purpose: LoadPurpose,
     ) {
-        // Only the growth needs reserving, because the loaded keys replace the current ones.
+        // The loaded keys replace the current keys, so only the difference in size needs to be
+        // reserved.
         let growth = dump.keys.footprint().saturating_sub(self.keys.footprint());
         if !self.reserve_or_die(ctx, growth) {
             return;
@@ -211,7 +213,7 @@ impl Node {
         self.load_next_part(ctx);
     }
 
-    /// Loads the next part, or waits for it.
+    /// Loads the next part of the dataset, or waits for it to arrive.
     fn load_next_part(&mut self, ctx: &mut Ctx<'_>) {
         let delay = self.config.key_load_delay;
         let limit = Span::secs(self.config.repl_timeout.unsigned_abs());
@@ -277,8 +279,10 @@ impl Node {
         }
     }
 
-    /// Handles a message from the master during a load. The next part of the dataset is consumed
-    /// and any other message is deferred. Returns the message if the load is not from `link`.
+    /// Handles a message that the master sends during a load. If the message is the next part of
+    /// the dataset, it is consumed. Any other message is deferred.
+    ///
+    /// Returns the message unchanged if the node is not loading from `link`.
     pub(crate) fn keep_while_loading(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -300,8 +304,8 @@ impl Node {
         None
     }
 
-    /// Handles the loss of the master's connection during a load. Returns false if the load is not
-    /// from that connection.
+    /// Handles the loss of the connection to the master during a load. Returns false if the node is
+    /// not loading from that connection.
     pub(crate) fn cut_while_loading(
         &mut self,
         ctx: &mut Ctx<'_>,

@@ -175,7 +175,7 @@ impl Node {
         true
     }
 
-    /// Removes expired keys, which a master skips when it loads an RDB file.
+    /// Removes expired keys, because a master skips them when it loads an RDB file.
     fn drop_expired_keys(&mut self, now: Millis) {
         for key in self.expired_keys(now) {
             self.keys.remove(&key);
@@ -204,7 +204,7 @@ impl Node {
         self.server.storage.file = Some(Arc::new(self.dump(ctx)));
     }
 
-    /// Deletes all keys, invalidating any that are watched or tracked, and returns their number.
+    /// Deletes all keys and returns how many there were. Watched and tracked keys are invalidated.
     pub(crate) fn empty_keys(&mut self) -> usize {
         self.touch_watched_keys();
         self.clients.tracked.note_flush();
@@ -283,8 +283,8 @@ impl Node {
         }
     }
 
-    /// Deletes expired keys on a master. Redis samples keys and may need several cycles, but the
-    /// simulator deletes them all at once.
+    /// Deletes expired keys on a master. Redis samples keys and may need several cycles, whereas
+    /// the simulator deletes all expired keys at once.
     pub(crate) fn active_expire(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now.millis();
         let expiring = self.keys.expiring();
@@ -293,8 +293,8 @@ impl Node {
         }
         if !self.server.active_expire
             || (expiring == 0 && self.server.stats.stale == 0 && self.server.storage.mean_ttl == 0)
-            // Use the cluster role, because a replica that has just started has no master
-            // configured yet.
+            // Check the role in the cluster, because a replica that has just started does not have
+            // a master configured yet.
             || !self.is_master()
             || self.clients.is_paused(now)
         {
@@ -377,7 +377,8 @@ impl Node {
         ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
     }
 
-    /// Returns the keys that the next process will find on disk if this one terminates by `death`.
+    /// Returns the keys that remain on disk after this process terminates in the way that `death`
+    /// describes.
     #[must_use]
     pub fn surviving_keys(self, death: Death) -> Option<Keyspace> {
         if self.process.disk.keys.is_some() {
@@ -427,8 +428,8 @@ impl Node {
         }
     }
 
-    /// Returns the replication ID that the append-only file belongs to, which is this node's own
-    /// once the file has been loaded.
+    /// Returns the replication ID that the append-only file belongs to. Once the file has been
+    /// loaded, this is the node's current replication ID.
     fn written_in(&self) -> Option<ReplicationId> {
         let at_start = self.loading.as_ref().filter(|loading| loading.is_at_start());
         match at_start {

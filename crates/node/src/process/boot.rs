@@ -22,8 +22,8 @@ use sim_store::time::{Millis, Span};
 
 const WARNS_OF_MISSING_AUTH: Since = Since::redis(8, 10);
 const CLUSTER_HAS_DATABASES: Since = Since::valkey(9, 0);
-/// The role character in the first log lines, which Redis writes before it has recorded its own PID
-/// (§13.1).
+/// The role character in the first few log lines. Redis writes these lines before it has recorded
+/// its own PID (§13.1).
 const EARLY_LOG_ROLE: ByRelease<Role> = ByRelease(Role::Child, &[(Since::VALKEY, Role::Master)]);
 
 /// The highest client port that leaves room for the bus port (§1.2.3).
@@ -73,7 +73,8 @@ impl Node {
         self.process.loop_draws = stream(Purpose::Loop);
     }
 
-    /// Puts a member of a formed cluster into steady state. `links` are its connections to the members.
+    /// Puts a member of a pre-formed cluster into a steady state. `links` holds its connections to
+    /// the other members.
     pub fn settle(&mut self, ctx: &mut Ctx<'_>, links: &[Option<LinkId>]) {
         /// Every periodic task runs at least once in this many cron runs.
         const CRON_CYCLE: u32 = 100;
@@ -285,8 +286,8 @@ impl Node {
     }
 
     /// Finishes loading an existing cluster configuration, and returns the delay before the ports
-    /// open. With `restarted-masters-give-way`, a restarted master waits long enough for one of its
-    /// replicas to replace it.
+    /// are opened. With `restarted-masters-give-way`, a restarted master waits long enough for one
+    /// of its replicas to take over.
     fn return_to_cluster(&mut self, ctx: &mut Ctx<'_>, now: Millis) -> (Span, Span) {
         if self.config.version.has(Rule::MovedSlotsAreSynced) {
             // The previous process may have died before it synced the file.
@@ -296,7 +297,8 @@ impl Node {
             self.bus.note_restart(now);
         }
         let (me, table) = (self.bus.myself, &self.bus.table);
-        // A newly promoted master may still list its old master as a master without slots.
+        // A newly promoted master may still see its old master as a master without slots, rather
+        // than as its replica.
         let may_follow = |&node: &PeerIx| {
             node != me && table.flags(node).is_master() && !self.bus.owns_slots(node)
         };
@@ -308,7 +310,7 @@ impl Node {
             return stage_durations::OPENING_PORTS;
         }
         let timeout = Span::millis(self.config.node_timeout.0.unsigned_abs());
-        // The margin covers a replica that is itself partitioned for a while.
+        // Allow extra time in case the replica is itself partitioned for a while.
         let pause = timeout.times(6) + MAX_ELECTION_TIME;
         (pause, pause)
     }

@@ -7,7 +7,7 @@ use crate::wire::packet::Packet;
 use sim_store::rules::Rule;
 
 impl Node {
-    /// Runs `action` on the bus, then applies everything that it decided.
+    /// Runs `action` on the bus, then applies any `Decision`s that the bus made.
     #[inline(always)]
     pub(crate) fn with_bus<T>(
         &mut self,
@@ -19,8 +19,8 @@ impl Node {
         let result = action(&mut self.bus, &mut bus_ctx);
         let steps = bus_ctx.finish();
         match steps.is_empty() {
-            // Nothing was allocated, so forgetting the vector saves a destructor call on every
-            // input.
+            // The vector is empty and has not allocated, so it is safe to forget. This saves a
+            // destructor call on every input.
             true => std::mem::forget(steps),
             false => self.run_bus_steps(ctx, steps),
         }
@@ -39,8 +39,10 @@ impl Node {
         };
     }
 
-    /// Runs the deferred work of the bus (§0.4). If that queues messages, they wake the event loop
-    /// and any newly deferred work runs immediately. Otherwise it waits for the next input.
+    /// Runs the work that the bus has deferred (§0.4).
+    ///
+    /// Queuing a message wakes up the event loop. If any messages are queued, newly deferred work
+    /// therefore runs immediately. If not, the new work is left until the next input.
     #[inline(always)]
     pub(crate) fn before_sleep(&mut self, ctx: &mut Ctx<'_>) {
         if self.bus.has_deferred_work() {

@@ -25,22 +25,23 @@ impl Node {
         }
         self.report_fault(ctx, &fault);
         if self.process.stage == BootStage::ReadingNodesConf {
-            // The report goes on to list the clients, which crashes again this early in startup.
+            // The crash report lists the clients next, which causes a second crash at this early
+            // stage of startup.
             self.report_fault(ctx, &Bug::Segfault(0x48));
         }
         self.process.stage = BootStage::Ended;
         ctx.out.effects.push(Effect::Exit(Exit::Crash));
     }
 
-    /// Crashes like a server whose allocation has failed.
+    /// Crashes the process in the same way as Redis does when an allocation fails.
     pub(crate) fn die_out_of_memory(&mut self, ctx: &mut Ctx<'_>, bytes: u64) {
         warning!(self, ctx, "Out Of Memory allocating {bytes} bytes!");
         let text = format!("Redis aborting for OUT OF MEMORY. Allocating {bytes} bytes!");
         self.crash(ctx, Bug::Panic(text.into(), "server.c:5959"));
     }
 
-    /// Discards the effects that follow the process's exit, along with the output that was still
-    /// buffered when it died (§0.1.2).
+    /// Discards all effects emitted after the process exited, along with any output that was still
+    /// buffered at that point (§0.1.2).
     pub(crate) fn discard_effects_after_exit(ctx: &mut Ctx<'_>) {
         let effects = &mut ctx.out.effects;
         let end = effects.iter().position(|effect| matches!(effect, Effect::Exit(_)));

@@ -21,12 +21,12 @@ pub(crate) struct IdleCron {
     until: u64,
     /// The table's topology counter at the last full run.
     topology: u64,
-    /// The pong age at which a peer is due for a ping.
+    /// How long after its last pong a peer is due for another ping.
     ping_interval: Millis,
     /// The time of the next save point, assuming no further changes.
     saves_at: Millis,
-    /// True if an input may have changed the keys or blocked clients, so that those need to be
-    /// checked again.
+    /// True if an input may have changed the keys or the blocked clients, in which case both have
+    /// to be checked again.
     needs_recheck: bool,
 }
 
@@ -34,14 +34,14 @@ pub(crate) struct IdleCron {
 /// each run at most once in this period.
 const PERIOD: u64 = REPLICATION_CRON_PERIOD.as_millis() / CLUSTER_CRON_PERIOD.as_millis();
 
-/// Returns the number of runs from run `number` to the next multiple of the period.
+/// Returns the number of cron runs between run `number` and the next multiple of `PERIOD`.
 const fn runs_before(number: u64) -> u64 {
     (PERIOD - number % PERIOD) % PERIOD
 }
 
 impl Node {
-    /// Counts a cron run and returns true if nothing is due in it. Otherwise returns false, and the
-    /// caller must deliver a tick.
+    /// Skips a cron run if no work is due, and returns true if the run was skipped. If this returns
+    /// false, the caller must deliver a tick.
     #[inline]
     pub fn try_skip_cron(&mut self, now: Millis) -> bool {
         #[cfg(test)]
@@ -60,7 +60,7 @@ impl Node {
         is_quiet
     }
 
-    /// Returns true if this cron run needs to do nothing except check peers.
+    /// Returns true if the only work due in this cron run is checking the peers.
     #[inline]
     fn only_peers_are_due(&mut self, now: Millis) -> bool {
         let (quiet, bus) = (self.process.quiet, &self.bus);
@@ -78,7 +78,7 @@ impl Node {
             && now < self.process.quiet.saves_at
     }
 
-    /// Runs the peers-only fast path if it applies, and returns whether it did.
+    /// Runs the fast path that only checks peers. Returns false if a full cron run is needed.
     #[inline]
     pub(crate) fn try_peers_only_cron(&mut self, ctx: &mut Ctx<'_>) -> bool {
         #[cfg(test)]
@@ -115,7 +115,8 @@ impl Node {
         }
     }
 
-    /// Works out, after a full cron run, how many of the following runs can take a fast path.
+    /// Determines how many of the upcoming cron runs can take a fast path. Called after each full
+    /// cron run.
     pub(crate) fn plan_idle_crons(&mut self) {
         self.process.quiet.until = 0;
         if self.in_cluster_mode()
@@ -135,7 +136,8 @@ impl Node {
         }
     }
 
-    /// Revalidates the fast path after inputs that can only have changed keys and blocked clients.
+    /// Checks whether the fast path still applies after inputs that may have changed the keys or
+    /// the blocked clients, but nothing else.
     fn recheck_idle_cron(&mut self) {
         let is_idle = self.is_idle();
         let saves_at = self.next_save();

@@ -49,8 +49,9 @@ impl Config {
             })
     }
 
-    /// Returns the `bind` addresses that the host with address `machine` does not have, each with a
-    /// flag that is true if a `-` prefix makes it optional.
+    /// Returns the `bind` addresses that do not belong to the host, whose own address is `machine`.
+    /// Each address is paired with a flag that is true if the address is optional (prefixed with
+    /// `-`).
     pub(crate) fn foreign_addresses(&self, machine: IpAddr) -> Vec<(IpAddr, bool)> {
         let bind = self.get("bind").unwrap_or_default();
         let foreign = bind.split_whitespace().filter_map(|word| {
@@ -67,7 +68,7 @@ impl Config {
 }
 
 impl Node {
-    /// Logs each address that cannot be bound. Returns false if a required one is among them.
+    /// Logs each address that cannot be bound. Returns false if any of those addresses is required.
     pub(crate) fn can_listen(&self, ctx: &mut Ctx<'_>) -> bool {
         let port = self.config.port;
         for (address, may_be_missing) in self.config.foreign_addresses(self.process.ip) {
@@ -86,7 +87,7 @@ impl Node {
     }
 }
 
-/// Strips the `-` prefix from an address and returns whether it was present.
+/// Strips the `-` prefix from an address. Also returns whether the prefix was present.
 fn optional(word: &str) -> (&str, bool) {
     word.strip_prefix('-').map_or((word, false), |address| (address, true))
 }

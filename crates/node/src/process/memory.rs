@@ -12,16 +12,16 @@ use sim_store::keys::footprint::{Footprint, MemoryTally};
 /// budget is exhausted.
 const SMALL_BUFFER: u64 = 64 << 10;
 
-/// A node's contribution to the ledger's upper bound.
+/// A node's share of the estimated memory use in `MemoryLedger`.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct MemoryShare {
     bytes: u64,
-    /// True if nothing has been charged since the node was last counted.
+    /// True if no allocation has been recorded since this node's memory use was last counted.
     is_exact: bool,
 }
 
 impl Node {
-    /// Counts this node's data for a census.
+    /// Counts the memory used by this node's data.
     pub fn count_memory(&mut self) -> MemoryTally {
         let mut tally = MemoryTally::default();
         self.keys.tally(&mut tally);
@@ -40,7 +40,8 @@ impl Node {
         tally
     }
 
-    /// Replaces this node's estimates with its exact size. Other nodes cannot be counted while an input is handled.
+    /// Replaces this node's estimated memory use with an exact count. The other nodes cannot be
+    /// recounted here, because they are not accessible while this node is handling an input.
     #[cold]
     pub(crate) fn recount_memory(&mut self, ctx: &mut Ctx<'_>) {
         let estimate = self.memory.bytes;
@@ -57,7 +58,8 @@ impl Node {
         ctx.out.memory.charge(bytes);
     }
 
-    /// Records an allocation before it is made, or refuses it.
+    /// Reserves memory for an allocation. Returns an error if the allocation would exceed the
+    /// budget.
     #[inline]
     pub(crate) fn reserve_memory(
         &mut self,
@@ -67,7 +69,7 @@ impl Node {
         self.admit(ctx, bytes).map(|()| self.charge_memory(ctx, bytes))
     }
 
-    /// Checks that a temporary buffer fits.
+    /// Checks that a temporary buffer fits within the memory budget.
     #[inline]
     pub(crate) fn check_buffer(
         &mut self,
@@ -85,12 +87,15 @@ impl Node {
         if ctx.out.memory.admits(bytes) { Ok(()) } else { Err(ctx.out.memory.refuse()) }
     }
 
-    /// Records an allocation for replicated or loaded data, and returns whether it fits. There is no client to refuse,
-    /// and skipping the data would corrupt the node silently, so the process dies if it does not.
+    /// Reserves memory for replicated or loaded data. If the data exceeds the budget, crashes the
+    /// process and returns false.
+    ///
+    /// There is no client to return an error to, and skipping the data would silently corrupt the
+    /// node.
     #[inline]
     pub(crate) fn reserve_or_die(&mut self, ctx: &mut Ctx<'_>, bytes: u64) -> bool {
-        // Small writes can be charged unchecked, because the master starts refusing them before the
-        // budget is overrun.
+        // Small writes do not need to be checked, because the master starts rejecting writes before
+        // the budget is exceeded.
         if bytes <= ctx.out.memory.slack() {
             self.charge_memory(ctx, bytes);
         } else if self.reserve_memory(ctx, bytes).is_err() {

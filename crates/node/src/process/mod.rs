@@ -30,13 +30,13 @@ pub struct Boot {
     /// The IP address of the process's host.
     pub ip: IpAddr,
     pub pid: u32,
-    /// The node ID to use if there is no `nodes.conf`, or `None` for a random one. In a pre-formed
-    /// cluster, this selects the member.
+    /// The node ID to use if there is no `nodes.conf`, or `None` to generate a random ID. In a
+    /// pre-formed cluster, the ID determines which member this node is.
     pub id: Option<NodeId>,
     pub seed: Seed,
     /// The node's index in the run, from which its random streams are derived.
     pub subject: u64,
-    /// The number of earlier processes of this node.
+    /// The number of times this node has been started before.
     pub incarnation: u64,
     pub disk: Disk,
     pub host: Host,
@@ -62,7 +62,8 @@ pub struct Host {
     pub open_files: Option<u32>,
     /// The value of `/proc/sys/net/core/somaxconn`.
     pub somaxconn: u32,
-    /// The lowest PID. PIDs are chosen at random from the 30,000 that start here.
+    /// The lowest PID. PIDs are chosen at random from a range of 30,000 values that starts at this
+    /// one.
     pub first_pid: u32,
     /// True if `vm.overcommit_memory` is 0, which makes Redis log a warning.
     pub overcommit_warning: bool,
@@ -98,7 +99,7 @@ pub struct Process {
     pub ip: IpAddr,
     pub started: Millis,
     pub stage: BootStage,
-    /// True if this is not the node's first process.
+    /// True if the node has been restarted.
     is_restarted: bool,
     /// The files on disk that have not been read yet.
     pub disk: Disk,
@@ -118,7 +119,7 @@ pub struct Process {
     pub terminating: bool,
     /// True if the ports were opened early, during the load at startup.
     pub listens: bool,
-    /// The random stream for the durations of operations.
+    /// The random stream that determines how long operations take.
     pub loop_draws: Stream,
 }
 

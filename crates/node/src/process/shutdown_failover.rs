@@ -58,7 +58,8 @@ impl Node {
         true
     }
 
-    /// Orders a synced replica to take over, if this master is in a failover shutdown.
+    /// Sends a failover request to a synced replica, if this master is shutting down with
+    /// `SHUTDOWN FAILOVER`.
     pub(crate) fn request_shutdown_failover(&mut self, ctx: &mut Ctx<'_>) {
         if self.server.failover_shutdown.is_none() || !self.bus.is_master() {
             return;

@@ -31,8 +31,7 @@ impl Node {
         }
     }
 
-    /// Logs a lost link in the same way as any client disconnection, if Redis would treat the link
-    /// as a client.
+    /// Logs a lost link as a client disconnection, if Redis would treat the link as a client.
     fn log_link_loss(&self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
         let replication = &self.replication;
         let is_client = match link.is_opener() {

@@ -54,8 +54,9 @@ impl Node {
         }
     }
 
-    /// Adds a periodic PING to the replication stream, except while a manual failover waits for the
-    /// offsets to match (§8.5.3). A replica only forwards its master's PINGs.
+    /// Adds a periodic PING to the replication stream. No PING is sent while a manual failover is
+    /// waiting for the offsets to match (§8.5.3). A replica only forwards the PINGs from its
+    /// master.
     fn ping_replicas(&mut self, ctx: &mut Ctx<'_>) {
         if self.replication.cron_loops % self.config.repl_ping_replica_period != 0
             || self.replication.replicas.is_empty()
@@ -97,8 +98,8 @@ impl Node {
         }
     }
 
-    /// Frees the backlog after `repl-backlog-ttl` without replicas. The replication ID changes too,
-    /// because the offset stops advancing without a backlog.
+    /// Frees the backlog once the master has had no replicas for `repl-backlog-ttl` seconds. The
+    /// replication ID is also changed, because the offset stops advancing without a backlog.
     fn free_idle_backlog(&mut self, ctx: &mut Ctx<'_>) {
         let ttl = self.config.repl_backlog_ttl;
         let idle = self.unix_now() - self.replication.alone_since;

@@ -67,9 +67,10 @@ pub(super) struct DataSetTransfer {
 pub enum ReplicaStage {
     /// Waiting for a background save to start.
     WaitSave,
-    /// Waiting for the background save of the snapshot at this position to finish.
+    /// Waiting for a background save to finish. The value is the replication position of the
+    /// snapshot.
     Saving(Position),
-    /// Receiving a part of the RDB, in the transfer with this number.
+    /// Receiving a part of the RDB. The value is the transfer number.
     SendBulk(u32),
     /// A diskless transfer is complete, and the stream starts after the replica's first ACK.
     Streamed,
@@ -355,7 +356,8 @@ impl Node {
     }
 
     /// Propagates a write to the replication stream, the append-only file and any running slot
-    /// migration (A.3). A replica adds nothing to the stream, because it forwards its master's.
+    /// migration (A.3). A replica does not add the write to the stream, because it forwards its
+    /// master's stream instead.
     pub(crate) fn propagate_in(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -428,8 +430,8 @@ impl Node {
         self.replication.online().filter(|one| one.acknowledged >= offset).count() as i64
     }
 
-    /// Sends `REPLCONF GETACK` for clients blocked in `WAIT`. It is postponed during a pause, which
-    /// must not advance the offset (§0.2).
+    /// Sends `REPLCONF GETACK` on behalf of clients blocked in `WAIT`. The request is postponed
+    /// during a client pause, because the offset must not advance while clients are paused (§0.2).
     pub(crate) fn ask_for_acks(&mut self, ctx: &mut Ctx<'_>) {
         if self.clients_paused() {
             return;

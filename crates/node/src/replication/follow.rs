@@ -64,7 +64,8 @@ impl StreamBuffer {
         self.transaction.len().checked_sub(1)
     }
 
-    /// Returns a command's traits. For `EXEC`, these include the traits of all queued commands.
+    /// Returns the flags of a command. For `EXEC`, the result includes the flags of all queued
+    /// commands.
     fn traits(&self, arrived: &ReceivedCommand) -> CommandFlags {
         let queued = if arrived.is("exec") { self.transaction.as_slice() } else { &[] };
         queued.iter().fold(arrived.traits(), |traits, queued| traits | queued.traits())
@@ -97,8 +98,8 @@ impl Node {
         }
     }
 
-    /// Executes a command, or queues it if a transaction is open. Returns false if a pause blocks
-    /// it.
+    /// Executes a command, or queues it if a transaction is open. Returns false if the command is
+    /// blocked by a client pause.
     fn apply_or_hold_back(
         &mut self,
         ctx: &mut Ctx<'_>,

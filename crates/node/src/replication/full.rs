@@ -36,8 +36,9 @@ impl Node {
         }
     }
 
-    /// Offers the newest replica a separate RDB channel. The second connection is not modelled,
-    /// apart from its log lines: the RDB arrives on the main link, ahead of the stream.
+    /// Offers a separate RDB channel to the newest replica. Only the log lines of the second
+    /// connection are modelled. The RDB itself is sent on the main link, before the replication
+    /// stream.
     fn offer_rdb_channel(&mut self, ctx: &mut Ctx<'_>) {
         let Some(replica) = self.replication.replicas.last() else { return };
         if !self.config.version.release().has_rdb_channel()
@@ -119,8 +120,8 @@ impl Node {
         }
     }
 
-    /// Returns true if a diskless sync is enabled and all waiting replicas support it, which a
-    /// `SYNC` client does not.
+    /// Returns true if diskless sync is enabled and all waiting replicas support it. Clients that
+    /// sent `SYNC` do not support it.
     fn may_stream(&self) -> bool {
         let waits = |replica: &&Replica| replica.stage == ReplicaStage::WaitSave;
         self.config.repl_diskless_sync

@@ -17,8 +17,8 @@ use sim_store::text::log::Level;
 const NOTICES_MISSING_REPLIES: Since = Since::redis(7, 0);
 const OMITS_HANDSHAKE_WARNING: Since = Since::valkey(9, 0);
 
-/// Returns true if the reply to PING lets the handshake continue. A `NOAUTH` error does, because
-/// AUTH comes next.
+/// Returns true if the handshake can continue after this reply to PING. A `NOAUTH` error is
+/// acceptable, because AUTH is sent next.
 fn is_valid_ping_reply(answer: &ReplMessage) -> bool {
     match answer {
         ReplMessage::Fine(_) => true,
@@ -40,8 +40,9 @@ impl Config {
 }
 
 impl Node {
-    /// Handles a connection lost during the handshake. Redis 6.2 treats the read error as the
-    /// expected reply and continues until an error is fatal.
+    /// Handles a connection that was lost during the handshake. Redis 6.2 treats the read error as
+    /// if it were the reply, and continues the handshake until it reaches a step at which an error
+    /// is fatal.
     pub(super) fn handshake_cut(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -117,8 +118,9 @@ impl Node {
         }
     }
 
-    /// Handles a read error in place of the PSYNC reply. `writes_left` is the number of writes that
-    /// the kernel still accepts on a closed connection. A reset connection accepts none.
+    /// Handles a read error while waiting for the reply to PSYNC. `writes_left` is the number of
+    /// writes that the kernel will still accept on the closed connection, which is zero after a
+    /// reset.
     fn psync_cut(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss, writes_left: u32) {
         let why = loss_text(loss);
         warning!(self, ctx, "Unexpected reply to PSYNC from master: -Reading from master: {why}");
@@ -201,7 +203,7 @@ impl Node {
         }
     }
 
-    /// Sends the AUTH and REPLCONF commands. Returns true if AUTH was among them.
+    /// Sends the AUTH and REPLCONF commands. Returns true if AUTH was sent.
     fn send_replconf(&self, ctx: &mut Ctx<'_>, link: LinkId) -> bool {
         let (port, address) = self.config.announced_as_replica();
         let mut send = |message| ctx.out.effects.push(Effect::ReplSend(link, message));

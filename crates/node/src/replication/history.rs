@@ -14,8 +14,8 @@ use sim_store::rng::Stream;
 pub struct History {
     /// The current replication ID (`master_replid`).
     pub id: ReplicationId,
-    /// The previous replication ID and the first offset that it does not cover (`master_replid2`
-    /// and `second_repl_offset`).
+    /// The previous replication ID, and the first offset that no longer belongs to that ID
+    /// (`master_replid2` and `second_repl_offset`).
     pub former: Option<(ReplicationId, u64)>,
     /// The length of the stream in bytes (`master_repl_offset`).
     pub offset: u64,
@@ -156,7 +156,7 @@ mod tests {
         Seed(1).stream(Purpose::Replication, 0, 0)
     }
 
-    /// Returns a history of ten PINGs whose backlog holds the last three.
+    /// Returns a history that contains ten PINGs, of which the last three are still in the backlog.
     fn history() -> History {
         let mut history = History::new(&mut rng());
         history.ensure_backlog(3 * 14);

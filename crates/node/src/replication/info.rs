@@ -39,7 +39,8 @@ impl Node {
         line("master_last_io_seconds_ago", &silence);
         let transfers = matches!(upstream, Upstream::Transfer { .. });
         line("master_sync_in_progress", &u8::from(transfers));
-        // Without a current or cached master, `INFO` shows offset 1, whereas the bus uses 0.
+        // If there is no current or cached master, `INFO` reports an offset of 1, whereas the bus
+        // reports 0.
         let knows = connected || replication.cached_master.is_some();
         let offset = if knows { replication.processed_offset() } else { 1 };
         line("slave_repl_offset", &offset);

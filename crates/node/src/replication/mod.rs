@@ -59,11 +59,12 @@ pub struct Replication {
     pub master: Option<Endpoint>,
     /// The state of the link to the master.
     pub upstream: Upstream,
-    /// The master's `CLIENT LIST` entry, which outlives the link along with the cached master.
+    /// The master's `CLIENT LIST` entry. Like the cached master, the entry is kept after the link
+    /// is lost.
     pub master_client: Registration,
-    /// True if the dataset came from this node's shard, however long ago.
+    /// True if the dataset was synced from this node's shard at some point.
     has_synced: bool,
-    /// True if the offset predates the current master (`old-offsets-do-not-count`).
+    /// True if the replication offset dates from a previous master (`old-offsets-do-not-count`).
     has_old_offset: bool,
     /// The position at which the link to the master was lost, kept for a partial resync.
     pub cached_master: Option<Position>,
@@ -77,8 +78,8 @@ pub struct Replication {
     transfers: u32,
     /// The diskless sync in progress, if any.
     streaming: Option<Streaming>,
-    /// The Unix time, in seconds, at which the link to the master was lost. It is 0 if the link was
-    /// never up, which makes the data look decades old (§8.2.2, 15.14).
+    /// The Unix time, in seconds, at which the link to the master was lost. The value is 0 if the
+    /// link was never up, so the data appears to be decades old (§8.2.2, 15.14).
     pub down_since: i64,
     /// The Unix time, in seconds, at which the last replica disconnected.
     pub alone_since: i64,
@@ -145,8 +146,8 @@ impl Replication {
             last_contact: self.last_contact(),
             offset: self.history.offset,
             processed_offset,
-            // The processed offset may belong to a previous master's history, and released versions
-            // still rank by it.
+            // The processed offset may belong to a previous master's history. Released server
+            // versions use it to rank the replica anyway.
             rank_offset: if self.has_old_offset { 0 } else { processed_offset },
         }
     }
@@ -156,7 +157,8 @@ impl Replication {
         self.has_synced = has_synced;
     }
 
-    /// Records whether the offset predates the current master and must not count in elections.
+    /// Records whether the replication offset dates from a previous master. Such an offset is
+    /// ignored in elections.
     pub(crate) fn set_offset_stale(&mut self, is_stale: bool) {
         self.has_old_offset = is_stale;
     }
@@ -174,8 +176,8 @@ impl Replication {
         }
     }
 
-    /// Returns the replication position to store in an RDB file. A master without a backlog has
-    /// none, and neither does a replica that has never been connected.
+    /// Returns the replication position to store in an RDB file. Returns `None` for a master
+    /// without a backlog, and for a replica that has never been connected.
     #[must_use]
     pub fn position_to_save(&self) -> Option<Position> {
         let known = match self.master {
@@ -197,12 +199,12 @@ impl Replication {
         self.replicas.iter().find(|replica| replica.link == link)
     }
 
-    /// Returns true on a master that keeps a replication stream.
+    /// Returns true if this node is a master that maintains a replication stream.
     fn has_stream(&self) -> bool {
         self.master.is_none() && self.history.backlog.is_some()
     }
 
-    /// Returns true on a replica whose link to its master is down.
+    /// Returns true if this node is a replica whose link to its master is down.
     pub fn lacks_master(&self) -> bool {
         self.master.is_some() && !self.upstream.is_connected()
     }

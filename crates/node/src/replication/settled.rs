@@ -14,8 +14,8 @@ use sim_store::keys::dump::Dump;
 use sim_store::rules::Rule;
 
 impl Node {
-    /// Adds an already synced replica with the configuration `replica_config` on the given link. Returns the
-    /// RDB that it would have received, or `None` if this node is still loading.
+    /// Adds a replica that is already in sync, connected on the given link. Returns the RDB that
+    /// the replica would have received, or `None` if this node is still loading.
     pub fn settle_replica(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -34,8 +34,8 @@ impl Node {
         self.replication.replicas.push(replica);
         self.begin_backlog(ctx);
         if self.config.version.has(Rule::DelaysAreShort) && self.replication.history.offset == 0 {
-            // An established replica would have received PINGs by now. This matters in versions
-            // that treat offset 0 as an empty replica.
+            // A long-running replica would have received PINGs by now. This matters because some
+            // versions assume that a replica with offset 0 is empty.
             self.replication.history.feed(&StreamCommand::Ping);
         }
         let dump = Arc::new(self.dump(ctx));

@@ -2,7 +2,7 @@
 //! forwarded to the replicas while a child writes it (A.9).
 //!
 //! The length is not known in advance, so the RDB ends with an EOF mark. The master sends nothing
-//! after the mark until the replica's first ACK shows that it has found it.
+//! after the mark until the replica confirms with an ACK that it has reached the end of the RDB.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use sim_store::time::Span;
 pub(crate) struct Streaming {
     /// The number of the current transfer.
     number: u32,
-    /// The part being written, or `None` during the first block.
+    /// The index of the part being written, or `None` while the first block is being written.
     part: Option<usize>,
 }
 
@@ -100,7 +100,8 @@ impl Node {
         self.replication.replicas.iter().filter(waits)
     }
 
-    /// Makes the replicas of a finished diskless sync wait for their first ACK.
+    /// Updates the replicas after a diskless sync, so that the replication stream starts when each
+    /// replica sends its first ACK.
     pub(crate) fn await_acks_of_streamed(&mut self, ctx: &mut Ctx<'_>) {
         let unix_now = self.unix_now();
         let links: Vec<LinkId> = self.streamed_to().map(|replica| replica.link).collect();
@@ -119,8 +120,8 @@ impl Node {
         }
     }
 
-    /// Puts a replica online at its first ACK after a diskless sync. The child may have exited
-    /// without being reaped yet.
+    /// Marks a replica as online when its first ACK arrives after a diskless sync. At this point,
+    /// the child may have exited but not yet been reaped.
     pub(super) fn finish_diskless_sync(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let has_channel = self.config.version.release().has_rdb_channel();
         let stage = self.replication.replica(link).map(|replica| replica.stage);

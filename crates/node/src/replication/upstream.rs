@@ -127,8 +127,8 @@ impl Upstream {
     }
 }
 
-/// Returns the `strerror` text that Redis logs for a lost link. A clean close sets no error, so
-/// Redis prints the stale `errno`, which is usually `EAGAIN`.
+/// Returns the `strerror` message that Redis logs for a lost link. A clean close does not set
+/// `errno`, so Redis prints a stale value, which is usually `EAGAIN`.
 pub(super) const fn loss_text(loss: LinkLoss) -> &'static str {
     match loss {
         LinkLoss::Refused => "Connection refused",
@@ -143,10 +143,10 @@ impl Node {
         self.follow_with(ctx, master, true);
     }
 
-    /// Starts replicating `master`. Unless `keeps_history` is set, no partial resync is attempted.
+    /// Starts replicating `master`. A partial resync is attempted only if `keeps_history` is true.
     pub(crate) fn follow_with(&mut self, ctx: &mut Ctx<'_>, master: Endpoint, keeps_history: bool) {
-        // Clear the address while the old link is dropped. This prevents a reconnect, and gives the
-        // log lines the master role character, as in Redis (§13.1).
+        // Clear the master's address before dropping the old link. This prevents a reconnect. It
+        // also makes the log lines use the master role character, as in Redis (§13.1).
         let was_master = self.replication.master.take().is_none();
         // Cache the position of an established link, so that the new master can be asked for a
         // partial resync.
@@ -167,8 +167,8 @@ impl Node {
         self.connect_upstream(ctx, "Connecting to MASTER", "");
     }
 
-    /// Caches this master's own position for a partial resync after it becomes a replica
-    /// (`replicationCacheMasterUsingMyself`).
+    /// Caches this master's own replication position, so that it can request a partial resync after
+    /// becoming a replica (`replicationCacheMasterUsingMyself`).
     pub(crate) fn cache_myself(&mut self, ctx: &mut Ctx<'_>) {
         notice!(
             self,
@@ -186,7 +186,7 @@ impl Node {
         if self.replication.master.take().is_none() {
             return;
         }
-        // Redis caches the master and then immediately discards it, which shows in the log. An
+        // Redis caches the master and then immediately discards it, and both steps are logged. Any
         // unfinished sync is aborted afterwards.
         if self.replication.upstream.is_connected() {
             self.close_upstream(ctx);
@@ -214,7 +214,7 @@ impl Node {
         replication.down_since = 0;
     }
 
-    /// Connects to the master. `why` and `suffix` surround its address in the log line.
+    /// Connects to the master. The log line consists of `why`, the master's address and `suffix`.
     pub(crate) fn connect_upstream(&mut self, ctx: &mut Ctx<'_>, why: &str, suffix: &str) {
         let Some(to) = self.replication.master else { return };
         let (ip, port) = (to.ip_text(), to.port);
@@ -261,8 +261,8 @@ impl Node {
         let Upstream::Connected { known, .. } = self.replication.upstream else { return };
         let incoming = std::mem::take(&mut self.replication.incoming);
         warning!(self, ctx, "Connection with master lost.");
-        // If a pause has blocked the stream, the offset covers a command that never ran, so it must
-        // not be cached (§8.5.3b).
+        // If a client pause has blocked the stream, the offset includes a command that was never
+        // executed. Such an offset must not be cached (§8.5.3b).
         if is_useful && !incoming.is_held_back() {
             notice!(self, ctx, "Caching the disconnected master state.");
             self.replication.cached_master = Some(known);

@@ -209,7 +209,8 @@ impl Node {
     /// Sends `STREAM-EOF` once writes are paused, which lets the destination take over the slots.
     pub(super) fn end_stream(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        // The destination will close both connections, which is no longer an error.
+        // The destination will now close both connections, and this must not be treated as an
+        // error.
         let Some(link) = task.main.take() else { return };
         task.channel = None;
         task.channel_state = TaskState::Completed;
@@ -237,8 +238,8 @@ impl Node {
         self.fail_migration(ctx, "Main and RDB channel clients are disconnected.");
     }
 
-    /// Starts a delayed snapshot, and fails the task if the destination is silent or the handoff
-    /// times out.
+    /// Starts the snapshot if it was delayed. Fails the task if the destination has stopped
+    /// responding or the handoff has timed out.
     pub(super) fn export_cron(&mut self, ctx: &mut Ctx<'_>) {
         self.start_sending_keys(ctx);
         let (now, unix_now) = (self.process.cached_time, self.unix_now());

@@ -101,7 +101,8 @@ impl Node {
         })
     }
 
-    /// Cancels the current task if it includes any of `slots`, whose owner an operator is changing.
+    /// Cancels the current task if it includes any of `slots`. Called when an operator changes the
+    /// owner of those slots.
     pub(crate) fn cancel_migration_of(&mut self, ctx: &mut Ctx<'_>, slots: &BTreeSet<Slot>) {
         let task = self.slot_migration.task.as_ref();
         if task.is_some_and(|task| slots.iter().any(|slot| task.slots.contains(*slot))) {

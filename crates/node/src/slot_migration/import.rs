@@ -58,10 +58,8 @@ impl Node {
     }
 
     /// Validates a migration of `slots` and returns their owner. The slots must not overlap the
-    /// current import, unless `is_planned` marks this as a check of that import itself.
-    ///
-    /// # Errors
-    /// Returns the error text if the slots cannot be migrated.
+    /// current import, unless `is_planned` is true, which means that the current import itself is
+    /// being revalidated.
     pub(super) fn migration_source(
         &self,
         slots: &SlotSet,
@@ -367,7 +365,8 @@ impl Node {
         self.fail_migration(ctx, &why);
     }
 
-    /// Retries a failed import, acknowledges the applied offset, and times out a silent source.
+    /// Retries a failed import, acknowledges the applied offset, and fails the import if the source
+    /// has stopped responding.
     pub(super) fn import_cron(&mut self, ctx: &mut Ctx<'_>) {
         let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
         let Some(task) = &mut self.slot_migration.task else { return };

@@ -134,7 +134,7 @@ impl Node {
         self.finish_job(ctx, at, JobState::Failed, why);
     }
 
-    /// Leaves an import to the new master after this node has become a replica.
+    /// Hands an import job over to the new master after this node has become a replica.
     fn hand_job_to_master(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         self.set_job_state(ctx, at, JobState::OnPrimary);
         let job = &mut self.slot_migration.jobs[at];
@@ -145,7 +145,8 @@ impl Node {
         }
     }
 
-    /// Completes an export whose slots are now owned by its target. Returns true if there was one.
+    /// Completes an export job if its target now owns the slots. Returns true if a job was
+    /// completed.
     pub(super) fn end_job_by_owner(&mut self, ctx: &mut Ctx<'_>) -> bool {
         let jobs = self.slot_migration.jobs.iter();
         let mut exports = jobs
@@ -162,8 +163,8 @@ impl Node {
         true
     }
 
-    /// Deletes the keys of a slot that a Valkey job exported. Redis tasks trim such keys later,
-    /// once writes are not paused.
+    /// Deletes the keys of a slot that a Valkey job has exported. In Redis, the keys are trimmed
+    /// later instead, after writes have resumed.
     pub(crate) fn drop_migrated_keys(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
         if MIGRATES_WITH_JOBS.is_in(self.config.version.release()) {
             self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
@@ -180,7 +181,7 @@ impl Node {
         }
     }
 
-    /// Fails all running jobs, or only those on the given side.
+    /// Fails all running jobs. If `of` is set, only the jobs on that side are affected.
     pub(super) fn fail_jobs(&mut self, ctx: &mut Ctx<'_>, of: Option<JobSide>, why: &str) {
         for at in 0..self.slot_migration.jobs.len() {
             let job = &self.slot_migration.jobs[at];
@@ -190,8 +191,8 @@ impl Node {
         }
     }
 
-    /// Handles `CLUSTER CANCELSLOTMIGRATIONS` by cancelling all exports. Returns true if there were
-    /// any.
+    /// Handles `CLUSTER CANCELSLOTMIGRATIONS` by cancelling all exports. Returns true if any were
+    /// cancelled.
     pub(crate) fn cancel_jobs(&mut self, ctx: &mut Ctx<'_>) -> bool {
         let jobs = self.slot_migration.jobs.iter().enumerate();
         let exports = jobs.filter(|(_, job)| job.side == JobSide::Export && !job.state.is_over());
@@ -210,7 +211,7 @@ impl Node {
         !exports.is_empty()
     }
 
-    /// Times out silent jobs, advances exports and sends keepalives.
+    /// Times out unresponsive jobs, advances exports and sends keepalives.
     pub(super) fn jobs_cron(&mut self, ctx: &mut Ctx<'_>) {
         let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
         let keepalive_due = self.bus.cron_iteration.is_multiple_of(ALIVE_RUNS);

@@ -15,7 +15,7 @@ use sim_store::slot::{Slot, SlotSet};
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
-/// The minimum remaining pause after the target has been granted the slots.
+/// The minimum time for which writes stay paused after the slots have been granted to the target.
 const TAKEOVER_TIME: Millis = Millis(2_000);
 
 impl Node {
@@ -109,7 +109,7 @@ impl Node {
         self.set_job_state(ctx, at, JobState::Snapshotting);
     }
 
-    /// Starts streaming writes once the snapshot has been sent, beginning with the buffered ones.
+    /// Starts streaming writes once the snapshot has been sent. Buffered writes are sent first.
     pub(super) fn begin_streaming(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         self.set_job_state(ctx, at, JobState::Replicating);
         let after = " snapshot finished, starting streaming.";
@@ -145,8 +145,8 @@ impl Node {
         self.set_job_state(ctx, at, JobState::FailoverGranted);
     }
 
-    /// Forwards a write to the jobs that export its slot, or buffers it while their snapshot is
-    /// being sent.
+    /// Forwards a write to each job that is exporting its slot. If a job is still sending its
+    /// snapshot, the write is buffered instead.
     pub(super) fn feed_jobs(&mut self, ctx: &mut Ctx<'_>, slot: Slot, write: &Write) {
         for at in 0..self.slot_migration.jobs.len() {
             let job = &mut self.slot_migration.jobs[at];
@@ -163,8 +163,8 @@ impl Node {
         }
     }
 
-    /// Handles a refused or lost connection to the target. Once the slots have been granted, the
-    /// outcome depends only on who owns them.
+    /// Handles a refused or lost connection to the target. If the slots have already been granted
+    /// to the target, the outcome of the job depends only on which node ends up owning them.
     pub(super) fn target_lost(&mut self, ctx: &mut Ctx<'_>, at: usize, loss: LinkLoss) {
         let job = &mut self.slot_migration.jobs[at];
         job.link = None;

@@ -18,7 +18,7 @@ use sim_store::resp::{Args, args};
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Span;
 
-/// The maximum size of one batch of keys. `BATCH_TIME` limits its duration.
+/// The maximum size of one batch of keys, in bytes. A batch is also limited to `BATCH_TIME`.
 const BATCH_BYTES: u64 = 1 << 20;
 const BATCH_TIME: Span = Span::millis(100);
 

@@ -37,7 +37,7 @@ use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::rules::Since;
 use sim_store::slot::{Slot, SlotSet};
 
-/// Valkey migrates slots with jobs, Redis with tasks.
+/// The releases that implement slot migration with Valkey's jobs rather than Redis's tasks.
 const MIGRATES_WITH_JOBS: Since = Since::VALKEY;
 
 /// A migration state, identified by its name in `CLUSTER MIGRATION STATUS` or
@@ -51,7 +51,7 @@ impl Milestone {
         self.0
     }
 
-    /// Returns the states of Redis tasks, followed by those that only Valkey jobs have.
+    /// Returns all states of a Redis task, followed by the states that exist only for Valkey jobs.
     #[must_use]
     pub fn all() -> Vec<Milestone> {
         // Skip the states that a master's task or job never reports as its main state.
@@ -92,10 +92,10 @@ pub(crate) struct SlotMigrations {
     master_task: Option<MasterTask>,
     /// Valkey's migration jobs, newest first.
     jobs: Vec<SlotJob>,
-    /// The slot map's change counter and whether this node was a master, as of the last time that
-    /// the jobs were checked against them.
+    /// The slot map's change counter and whether this node was a master when the jobs were last
+    /// checked. The jobs are checked again when either value changes.
     owners: (u64, bool),
-    /// True once the log has mentioned that an operation is delayed by a pause or a trim.
+    /// True if the node has already logged that an operation is delayed by a pause or a trim.
     logged_wait: bool,
 }
 
@@ -143,7 +143,7 @@ impl SlotMigrations {
         })
     }
 
-    /// Returns one of these slots that a job is exporting.
+    /// Returns a slot from `slots` that is being exported, if there is one.
     pub(crate) fn exported_slot(&self, slots: &SlotSet) -> Option<Slot> {
         let jobs = self.jobs.iter();
         let exports = jobs.filter(|job| job.side == JobSide::Export && !job.state.is_over());
@@ -192,8 +192,8 @@ impl Node {
         incoming
     }
 
-    /// Handles an input that belongs to a slot migration. Returns the input if replication needs to
-    /// see it.
+    /// Handles an input that belongs to a slot migration. Returns the input if the replication code
+    /// also needs to handle it.
     pub(crate) fn slot_migration_input<'i>(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -241,8 +241,8 @@ impl Node {
         }
     }
 
-    /// Runs the `beforeSleep` work: pending trims, starting an import, applying buffered writes and
-    /// ending the stream.
+    /// Performs the migration work in `beforeSleep`. This runs pending trims, starts an import,
+    /// applies buffered writes and ends the stream, as needed.
     pub(crate) fn slot_migration_step(&mut self, ctx: &mut Ctx<'_>) {
         if self.slot_migration.is_idle() {
             return;

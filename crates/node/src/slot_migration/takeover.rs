@@ -30,8 +30,8 @@ impl Node {
         self.complete_migration(ctx);
     }
 
-    /// Handles the loss of slots to another node. Returns true if they belong to a migration, which
-    /// then takes care of their keys.
+    /// Handles the loss of slots to another node. Returns true if the slots were part of a
+    /// migration, in which case the migration is responsible for deleting their keys.
     pub(crate) fn slots_lost(&mut self, ctx: &mut Ctx<'_>, lost: &SlotSet) -> bool {
         let Some(task) = &self.slot_migration.task else { return self.end_job_by_owner(ctx) };
         if task.slots != *lost {

@@ -129,8 +129,8 @@ pub(crate) struct SlotTask {
     pub(super) channel: Option<LinkId>,
     /// The Unix time of the last message from the other side, in seconds.
     pub(super) last_received: i64,
-    /// The number of bytes of writes that the source has sent. `applied` counts those that the
-    /// destination has executed.
+    /// The total size of the writes that the source has sent, in bytes. `applied` is the size of
+    /// the writes that the destination has executed.
     pub(super) sent: u64,
     pub(super) applied: u64,
     /// Writes that reached the destination before the snapshot was complete.

@@ -65,8 +65,7 @@ impl Node {
         }
     }
 
-    /// Schedules a trim for the slots in `slots` that have keys here but are not owned by this
-    /// node.
+    /// Schedules the deletion of this node's keys in any of `slots` that it does not own.
     pub(super) fn trim_foreign(&mut self, ctx: &mut Ctx<'_>, slots: &SlotSet) {
         let me = Some(self.bus.myself);
         let is_left = |slot: &Slot| {
@@ -128,7 +127,7 @@ impl Node {
             warning!(self, ctx, "Import task {id} from old master failed: slots={slots}");
         }
         let has_failed = task.end == Some(TaskState::Failed) || imports && task.end.is_none();
-        // Leftover keys come from either a failed import or an export that did not fail.
+        // Keys are left over if an import failed, or if an export did not fail.
         let leaves_keys = if imports { has_failed } else { !has_failed };
         if leaves_keys {
             self.trim_foreign(ctx, &task.slots);

@@ -1,5 +1,5 @@
-//! Setters for the table that keep its derived state up to date: the [`PeerCounts`] and the healthy and
-//! eligible bits.
+//! Setters that keep the table's derived state up to date. This state consists of the
+//! [`PeerCounts`] and each peer's `HEALTHY` and `ELIGIBLE` bits.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::wire::link::LinkId;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
-/// Counts of the nodes that need the cron's attention.
+/// The number of nodes in each state that the cron has to act on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PeerCounts {
     /// The number of nodes that need an outbound link (§3.1).
@@ -42,7 +42,7 @@ impl PeerCounts {
 }
 
 impl Table {
-    /// Returns the counts of nodes that need the cron's attention.
+    /// Returns the number of nodes in each state that the cron has to act on.
     #[must_use]
     #[inline]
     pub fn counts(&self) -> PeerCounts {
@@ -75,8 +75,8 @@ impl Table {
         self.peer_mut(ix).data_received = answered;
     }
 
-    /// Returns the first position in iteration order, starting at `from`, whose node needs an
-    /// outbound link (§3.1).
+    /// Returns the position of the next node that needs an outbound link, searching in iteration
+    /// order from position `from` (§3.1).
     #[must_use]
     #[inline(always)]
     pub fn next_unlinked(&self, from: usize) -> Option<usize> {
@@ -136,7 +136,7 @@ impl Table {
         self.vitals.set_pong(ix, whole_seconds(time));
     }
 
-    /// Advances a node's pong time to a value from gossip, if that is later (§5.9.2).
+    /// Updates a node's pong time with a value from gossip, if that value is more recent (§5.9.2).
     #[inline]
     pub fn advance_pong(&mut self, ix: PeerIx, seconds: u32) {
         self.vitals.advance_pong(ix, seconds);

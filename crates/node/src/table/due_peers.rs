@@ -5,8 +5,8 @@ use crate::table::{PeerIx, Table, whole_seconds};
 use sim_store::time::Millis;
 
 impl Table {
-    /// Collects, in iteration order, the peers whose last pong may be at or before `moment`, plus
-    /// all slow-path peers.
+    /// Collects all slow-path peers and every peer that may not have replied since `moment`. The
+    /// result is in iteration order.
     #[inline]
     pub fn silent_since(&mut self, moment: Millis, silent: &mut Vec<PeerIx>) {
         let second = whole_seconds(moment);
@@ -29,7 +29,7 @@ impl Table {
     }
 
     /// Returns true if every other peer is on the fast path and has replied since `moment`. The
-    /// check is conservative and may return false even then.
+    /// check is conservative, so false negatives are possible.
     #[inline]
     pub(crate) fn all_answered_since(&self, moment: Millis) -> bool {
         self.all_peers_on_fast_path() && self.vitals.none_before(whole_seconds(moment))
@@ -41,7 +41,7 @@ impl Table {
         self.vitals.slow().len() <= 1
     }
 
-    /// Recomputes the lower bound on pong times once `moment` has caught up with it.
+    /// Recomputes the lower bound on pong times if the bound is no longer later than `moment`.
     #[inline]
     pub(crate) fn refresh_earliest_pong(&mut self, moment: Millis) {
         if self.all_peers_on_fast_path() && !self.vitals.none_before(whole_seconds(moment)) {

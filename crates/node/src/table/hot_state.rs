@@ -18,31 +18,32 @@ use crate::table::probabilities::{Probabilities, Probability};
 use crate::wire::flags::Flags;
 use crate::wire::section::{CompactGossip, Gossip, NEVER_SEEN};
 
-/// The granularity of the base time for pong offsets. When an offset overflows a byte, the base
-/// moves to the second most recent multiple of this value, so nodes with similar clocks almost
-/// always share a base.
+/// The granularity of the base time for pong offsets. When an offset no longer fits in a byte, the
+/// base time moves to the second most recent multiple of this value. As a result, nodes with
+/// similar clocks almost always have the same base time.
 const BASE_STEP: u32 = 128;
 
 /// The hot state of all peers in a table.
 #[derive(Debug, Clone, Default)]
 pub(super) struct HotState {
     traits: Vec<PeerBits>,
-    /// Each peer's last pong, in seconds after `base`. A value up to [`NEVER_SEEN`] means that the
-    /// pong is older than the base or never happened.
+    /// The time of each peer's last pong, in seconds after `base`. Values up to and including
+    /// [`NEVER_SEEN`] mean that the last pong was before `base` or that the peer has never replied.
     pong_offsets: Vec<u8>,
     /// The Unix time, in seconds, that pong offsets are relative to.
     base: u32,
     flags: Vec<Flags>,
     /// Pong times from before `base`, in seconds. This is almost always empty.
     old: BTreeMap<PeerIx, u32>,
-    /// The slow-path peers. A peer that was added only because of an old pong may still be listed
-    /// after a newer one.
+    /// The peers on the slow path. If a peer was added only because its last pong was too old, it
+    /// may remain in this list after a more recent pong has arrived.
     slow: Vec<PeerIx>,
     /// Each slow-path peer's position in the slow-path list.
     slow_positions: Vec<u16>,
     /// A lower bound on the pong times of all fast-path peers, in seconds.
     earliest: u32,
-    /// Scratch space for the pong offsets that a bulk operation has to restore.
+    /// Scratch space for pong offsets that a bulk operation overwrites temporarily and then
+    /// restores.
     saved_offsets: Vec<u8>,
     /// The probability of each fast-path peer being selected in the bulk pass.
     chances: Probabilities,
@@ -116,7 +117,8 @@ impl HotState {
         self.flags[ix.index()]
     }
 
-    /// Sets a peer's flags. `is_initial` is false if they differ from those that compact gossip implies.
+    /// Sets a peer's flags. `is_initial` is true if they are still the peer's initial flags, which
+    /// is what compact gossip entries assume.
     pub(super) fn set_flags(&mut self, ix: PeerIx, flags: Flags, is_initial: bool) {
         self.flags[ix.index()] = flags;
         self.change(ix, |own| own.set(INITIAL_FLAGS, is_initial));
@@ -151,8 +153,9 @@ impl HotState {
         self.change(ix, |own| own.set(ELIGIBLE, eligible));
     }
 
-    /// Sets a peer's bucket length, where 0 means that it is not in the table. The length saturates
-    /// at 15, which does not happen in practice with a load factor of at most 1.
+    /// Sets the length of a peer's hash chain. A length of 0 means that the peer is not in the
+    /// table. The value saturates at 15, but chains never get that long in practice because the
+    /// load factor is at most 1.
     pub(super) fn set_bucket_len(&mut self, ix: PeerIx, bucket_len: usize) {
         debug_assert!(bucket_len <= usize::from(BUCKET_MAX), "the hash chain is too long");
         let bucket_len = u8::try_from(bucket_len).unwrap_or(BUCKET_MAX).min(BUCKET_MAX);
@@ -242,7 +245,7 @@ impl HotState {
         }
     }
 
-    /// Returns the selection probability of each peer. Slow-path peers have zero.
+    /// Returns the selection probability of each peer. The probability is zero for slow-path peers.
     #[inline]
     pub(super) fn chances(&self) -> &[Probability] {
         self.chances.all()
@@ -274,8 +277,8 @@ impl HotState {
         second < self.earliest
     }
 
-    /// Recomputes the oldest pong time among fast-path peers. It stays valid as a lower bound,
-    /// because pong times only advance.
+    /// Recomputes the oldest pong time among the fast-path peers. The result remains a valid lower
+    /// bound afterwards, because pong times only increase.
     pub(super) fn recompute_earliest(&mut self) {
         self.saved_offsets.clear();
         for &ix in &self.slow {
@@ -314,8 +317,8 @@ impl HotState {
         }
     }
 
-    /// Merges entries about healthy peers, stopping at the first one that needs the slow path.
-    /// Returns the number merged. Pong times after `limit` are ignored.
+    /// Merges gossip entries for healthy peers, and returns the number of entries merged. Stops at
+    /// the first entry that needs the slow path. Pong times after `limit` are ignored.
     #[inline]
     pub(super) fn merge(&mut self, by_node: &[u16], gossip: &[Gossip], limit: u32) -> usize {
         for (merged, entry) in gossip.iter().enumerate() {

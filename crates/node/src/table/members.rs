@@ -70,7 +70,7 @@ impl Table {
         Arc::clone(&self.no_slots)
     }
 
-    /// Initialises the record of a node whose name is already registered.
+    /// Initialises the record of a node that has already been added to `names`.
     fn place(&mut self, ids: &Ids, ix: PeerIx, flags: Flags, now: Millis) {
         let at = ix.index();
         let peer = Peer::new(self.no_slots());

@@ -146,7 +146,7 @@ impl Table {
         self.histories.get(ix)
     }
 
-    /// Returns a node's rarely used fields for modification, allocating them if necessary.
+    /// Returns a mutable reference to a node's rarely used fields, allocating them if necessary.
     pub fn history_mut(&mut self, ix: PeerIx) -> &mut PeerHistory {
         self.histories.get_mut(ix)
     }
@@ -164,7 +164,8 @@ impl Table {
         self.names.endpoint(ix)
     }
 
-    /// Returns the names for modification. This unshares them and so disables compact gossip.
+    /// Returns a mutable reference to the `Names`. This gives the table its own copy, which
+    /// disables compact gossip entries.
     fn names_mut(&mut self) -> &mut Names {
         self.shares_names = false;
         self.listed.take();
@@ -308,14 +309,14 @@ impl Table {
         self.order.rank(ix)
     }
 
-    /// Returns a sampler for the table, consuming one word of `stream`.
+    /// Returns a random sampler for the table. This consumes one value from `stream`.
     #[inline]
     pub fn sampler(&self, stream: &mut Stream) -> Sampler<'_> {
         Sampler::new(&self.vitals, stream.burst())
     }
 
-    /// Samples all nodes for a gossip section at once, or returns `None` if the table is too large
-    /// for this.
+    /// Samples all the nodes for a gossip section in one call. Returns `None` if the table is too
+    /// large for this method.
     #[inline]
     pub(crate) fn sample_small(
         &self,
@@ -359,15 +360,16 @@ impl Table {
         }
     }
 
-    /// Merges gossip entries on the fast path, stopping at the first one that needs more work, such
-    /// as an unknown or failing node. Returns the number merged. Pong times after `limit` are
-    /// ignored (§5.9.2).
+    /// Merges gossip entries using the fast path, and returns the number of entries merged. Stops
+    /// at the first entry that needs the slow path, such as an entry for an unknown or failing
+    /// node. Pong times after `limit` are ignored (§5.9.2).
     #[inline]
     pub fn merge(&mut self, gossip: &[Gossip], limit: u32) -> usize {
         self.vitals.merge(self.names.by_node(), gossip, limit)
     }
 
-    /// Merges a section's compact entries, and appends those that need the slow path to `rest`.
+    /// Merges the compact entries of a gossip section. Entries that need the slow path are appended
+    /// to `rest`.
     #[inline]
     pub(crate) fn merge_compact(
         &mut self,

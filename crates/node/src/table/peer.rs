@@ -45,7 +45,7 @@ pub struct PeerHistory {
     pub fail_time: Millis,
     /// The time of the last vote granted to one of this master's replicas.
     pub voted_time: Millis,
-    /// The time since which this master has had no working replica (§8.7).
+    /// The time at which this master lost its last working replica (§8.7).
     pub orphaned_time: Millis,
     /// The node's replicas, in insertion order (§2.4).
     pub(super) replicas: Vec<PeerIx>,
@@ -136,7 +136,7 @@ impl PeerHistory {
 }
 
 impl Histories {
-    /// Creates empty storage in which nodes default to a creation time of `now`.
+    /// Creates empty storage. Nodes without an entry have `now` as their creation time.
     pub(super) fn new(now: Millis) -> Histories {
         Histories { default: PeerHistory::new(now), entries: BTreeMap::new() }
     }

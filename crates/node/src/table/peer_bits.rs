@@ -1,7 +1,7 @@
 //! The per-peer state needed for sampling and merging gossip, packed into one byte.
 
-/// A peer's bucket length (4 bits) and its fast-path bits. See the [table module](super) for the
-/// terms.
+/// A peer's hash chain length (4 bits) and the flags that determine whether it is on the fast path.
+/// See the [table module](super) for the terminology.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct PeerBits(u8);
 
@@ -11,7 +11,7 @@ pub(super) const ELIGIBLE: u8 = 1 << 5;
 pub(super) const INITIAL_FLAGS: u8 = 1 << 6;
 pub(super) const SLOW_PATH: u8 = 1 << 7;
 
-/// The bits that a peer needs for the fast path.
+/// The bits that must all be set for a peer to be on the fast path.
 pub(super) const FAST_PATH_BITS: u8 = HEALTHY | ELIGIBLE | INITIAL_FLAGS;
 
 impl PeerBits {

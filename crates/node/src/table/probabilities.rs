@@ -37,8 +37,8 @@ impl Probabilities {
         self.all.push(NONE);
     }
 
-    /// Sets a peer's probability from its bucket length, or to zero if it is not on the fast path
-    /// (`None`).
+    /// Sets a peer's probability based on its bucket length. If `bucket_len` is `None`, the peer is
+    /// not on the fast path and its probability is zero.
     #[inline]
     pub(super) fn set(&mut self, ix: PeerIx, bucket_len: Option<u8>) {
         self.all[ix.index()] = bucket_len.map_or(NONE, |bucket_len| self.of_bucket_len(bucket_len));
@@ -50,7 +50,7 @@ impl Probabilities {
         self.by_bucket_len[usize::from(bucket_len)]
     }
 
-    /// Returns the probabilities of all peers. Slow-path peers have zero.
+    /// Returns the probabilities of all peers. The probability is zero for slow-path peers.
     #[inline]
     pub(super) fn all(&self) -> &[Probability] {
         &self.all

@@ -18,7 +18,8 @@ const BLOCK: usize = 64;
 /// The batch size when samples are requested one at a time.
 const FEW: usize = 5;
 
-/// The acceptance threshold out of 2^32 for each bucket length. A length of 0 is never accepted.
+/// The probability of accepting a sample for each bucket length, scaled to 2^32. A peer with bucket
+/// length 0 is never accepted.
 const SHARES: [u64; 1 + BUCKET_MAX as usize] = {
     let mut shares = [0; 1 + BUCKET_MAX as usize];
     let mut bucket_len = 1;
@@ -70,7 +71,7 @@ impl<'a> Sampler<'a> {
         Sampler { vitals, traits, pulses, burst, drawn: [PeerIx(0); BLOCK], left: 0..0 }
     }
 
-    /// Samples most of the quota in one pass over all peers (see [`chance`](super::chance)).
+    /// Samples most of the quota in one pass over all peers (see `table::probabilities`).
     /// Fast-path peers are added to `compact` and the others to `slow`. Nothing is selected if the
     /// pass would exceed the quota.
     #[inline]
@@ -127,7 +128,8 @@ impl<'a> Sampler<'a> {
         self.draw_of(FEW)
     }
 
-    /// Returns the next sample, generating a batch of about `block` if necessary.
+    /// Returns the next sample. If none are left, first generates a new batch of about `block`
+    /// samples.
     #[inline]
     fn draw_of(&mut self, block: usize) -> PeerIx {
         loop {
@@ -151,9 +153,9 @@ impl<'a> Sampler<'a> {
         Some(self.draw_of(quota.wanted))
     }
 
-    /// Adds sampled fast-path peers to `compact` until the quota is exhausted or a slow-path peer
-    /// comes up, which is returned. Duplicates are handled without branching, to avoid
-    /// mispredictions in large tables.
+    /// Adds randomly sampled fast-path peers to `compact` until the quota is exhausted. If a
+    /// slow-path peer is sampled, stops and returns that peer. Duplicates are handled without
+    /// branching, to avoid mispredictions in large tables.
     ///
     /// # Panics
     /// Panics if the table has never contained a peer.
@@ -181,7 +183,7 @@ impl<'a> Sampler<'a> {
 }
 
 /// Selects each peer independently with its own probability, and writes the pong offsets of the
-/// selected peers to `out`. Returns their count and the highest offset.
+/// selected peers to `out`. Returns the number of selected peers and their highest offset.
 #[inline]
 fn select_independently(
     dice: &mut SimdRng,
@@ -213,8 +215,8 @@ fn select_independently(
     (count, newest.max(selected).to_array().into_iter().fold(0, u8::max))
 }
 
-/// Returns the pong offsets of 16 peers, with zero for each peer whose random value is not below
-/// its probability.
+/// Returns the pong offsets of 16 peers, masked to zero for the peers that were not selected. A
+/// peer is selected if its random value is below its probability.
 #[inline]
 fn select_lanes(thrown: [i16x8; 2], chances: &[Probability; 16], pulses: &[u8; 16]) -> u8x16 {
     let [low, high]: [i16x8; 2] = bytemuck::must_cast(*chances);
@@ -234,8 +236,8 @@ mod tests {
     use sim_store::id::{EndpointIx, NodeIx};
     use std::sync::Arc;
 
-    /// Builds test peers, of which every third has bucket length 2 and every seventh is on the slow
-    /// path.
+    /// Builds a set of test peers. Every third peer has a bucket length of 2, and every seventh
+    /// peer is on the slow path.
     fn vitals(peers: u16) -> HotState {
         let mut vitals = HotState::default();
         for at in 0..peers {

@@ -28,7 +28,7 @@ impl LinkId {
         self.side() == 0
     }
 
-    /// Orders a pair of per-side values as (this end, other end).
+    /// Takes one value for each side of the connection and returns them as `(this end, other end)`.
     #[must_use]
     pub fn own_first<T>(self, opener: T, acceptor: T) -> (T, T) {
         if self.is_opener() { (opener, acceptor) } else { (acceptor, opener) }

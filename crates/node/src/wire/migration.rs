@@ -50,8 +50,8 @@ pub enum SlotMessage {
     Sync {
         id: MigrationId,
         slots: Arc<SlotSet>,
-        /// The requesting node. It is not sent on the wire, since `CONF NODE-ID` already identified
-        /// it.
+        /// The requesting node. This field is not sent on the wire, because the node has already
+        /// identified itself with `CONF NODE-ID`.
         to: NodeIx,
     },
     /// `RDBCHANNEL`, with which a Redis destination requests the snapshot on this connection.
@@ -71,7 +71,7 @@ pub enum SlotMessage {
     Keys(KeyBatch),
     /// A write to a migrating slot, forwarded by the source.
     Write(Write),
-    /// `ACK`, with the number of bytes of writes that a Redis destination has applied.
+    /// `ACK`, which reports how many bytes of the write stream a Redis destination has applied.
     Applied(u64),
     /// A subcommand without arguments.
     Signal(SlotSignal),
@@ -95,13 +95,13 @@ pub struct KeyBatch {
 pub enum SlotSignal {
     /// The source has sent the whole snapshot.
     SnapshotEnds,
-    /// A Redis source has paused writes and sent the last one.
+    /// A Redis source has paused writes and has sent its final write.
     StreamEnds,
     /// A keepalive from either side of a Valkey migration.
     Alive,
     /// A Valkey target has the snapshot and asks the source to pause writes.
     PausePlease,
-    /// A Valkey source has paused writes and sent the last one.
+    /// A Valkey source has paused writes and has sent its final write.
     Paused,
     /// A Valkey target asks to take over the slots.
     MayITake,
@@ -127,8 +127,8 @@ impl SlotSignal {
 
 const ID: usize = 40;
 
-/// Returns the length of a `CLUSTER SYNCSLOTS` command that has arguments of the given lengths,
-/// followed by the ranges of `slots`.
+/// Returns the encoded length of a `CLUSTER SYNCSLOTS` command. The command has one argument for
+/// each length in `words`, followed by the ranges in `slots`.
 fn syncslots(words: &[usize], slots: &SlotSet) -> u64 {
     let limits = slots.runs().flat_map(|(first, last)| [first, last]);
     let mut lengths = vec!["CLUSTER".len(), "SYNCSLOTS".len()];
@@ -138,8 +138,8 @@ fn syncslots(words: &[usize], slots: &SlotSet) -> u64 {
 }
 
 impl SlotMessage {
-    /// Returns the length on the wire in bytes. A key batch counts as its share of the snapshot's
-    /// RDB size.
+    /// Returns the length on the wire in bytes. The length of a key batch is its share of the
+    /// snapshot's RDB size.
     #[must_use]
     pub fn wire_bytes(&self) -> u64 {
         let no_slots = SlotSet::default();

@@ -26,8 +26,8 @@ impl PeerIx {
     #[must_use]
     pub fn nth(count: usize) -> PeerIx {
         let index = u16::try_from(count).ok().filter(|&index| index < u16::MAX);
-        // Memory runs out long before this limit, because it grows quadratically with the number of
-        // nodes.
+        // Memory use grows quadratically with the number of nodes, so a run would exhaust memory
+        // long before reaching this limit.
         PeerIx(index.expect("the table should have fewer than 65,535 nodes"))
     }
 }
@@ -104,7 +104,8 @@ impl Names {
         self.endpoints[ix.index()] = endpoint;
     }
 
-    /// Assigns an ID and address to an index, which must be either the next new one or a freed one.
+    /// Assigns an ID and address to an index. The index must be either the next unused index or one
+    /// that has been freed.
     pub(crate) fn put(&mut self, ix: PeerIx, node: NodeIx, endpoint: EndpointIx) {
         let at = ix.index();
         if at == self.nodes.len() {

@@ -51,9 +51,10 @@ pub enum MessageType {
     Update = 7,
     /// Asks a master to pause writes for a manual failover.
     MfStart = 8,
-    /// A module message, which the simulator never sends as such. With [`Body::Publish`], it stands
-    /// for PUBLISHSHARD (Redis 7.0), because adding a variant would break downstream code that
-    /// matches on this enum.
+    /// A module message. The simulator never sends real module messages.
+    ///
+    /// Combined with [`Body::Publish`], this type represents PUBLISHSHARD (Redis 7.0). Adding a
+    /// separate variant would break downstream code that matches on this enum.
     Module = 9,
 }
 
@@ -194,8 +195,8 @@ impl Default for PacketPool {
 }
 
 impl PacketPool {
-    /// Returns a packet with the given type and sender. The caller must fill in the other header
-    /// fields, which may be stale.
+    /// Takes a packet from the pool and sets its type and sender. The other header fields may hold
+    /// stale values, so the caller must fill them in.
     #[inline(always)]
     pub fn take(&mut self, kind: MessageType, sender: NodeIx) -> Box<Packet> {
         let mut packet = self.free.pop().unwrap_or_else(|| {
@@ -230,7 +231,8 @@ impl PacketPool {
     }
 }
 
-/// Gossip is not counted because, like the node tables, it grows only with the number of nodes.
+/// The gossip section is not counted. Like the node tables, its size depends only on the number of
+/// nodes.
 impl Footprint for Packet {
     fn tally(&self, tally: &mut MemoryTally) {
         if let Body::Publish { channel, message } = &self.body {

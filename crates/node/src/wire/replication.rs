@@ -228,7 +228,8 @@ impl Footprint for StreamCommand {
     }
 }
 
-/// An RDB in transit is counted by the node that saves or loads it.
+/// An RDB in transit is not counted here, because it is already counted for the node that is saving
+/// or loading it.
 impl Footprint for ReplMessage {
     fn tally(&self, tally: &mut MemoryTally) {
         match self {

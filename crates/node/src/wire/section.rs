@@ -61,7 +61,8 @@ pub struct AnnouncedNames {
 /// The compact entries of a gossip section.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CompactGossip {
-    /// The mapping that the indices refer to. All included nodes still have their initial flags.
+    /// The `Names` that the indices refer to. Every node with a compact entry still has its initial
+    /// flags.
     names: Arc<Names>,
     /// The Unix time, in seconds, that the pong offsets are relative to.
     pub(crate) base: u32,
@@ -126,7 +127,7 @@ impl GossipSection {
 }
 
 impl CompactGossip {
-    /// Starts an empty set of entries for the given names and base time.
+    /// Starts an empty set of entries that uses the given `Names` and base time.
     #[inline]
     pub(crate) fn open(&mut self, names: &Arc<Names>, base: u32) {
         if !Arc::ptr_eq(&self.names, names) {

@@ -163,8 +163,8 @@ impl Bus {
         self.election_won(ctx);
     }
 
-    /// Returns this node's master if it needs to be replaced and this replica is allowed to do so
-    /// (§8.2.1).
+    /// Returns this node's master if the master needs to be replaced and this replica is allowed to
+    /// start a failover (§8.2.1).
     pub(super) fn master_to_replace(&self, config: &Config) -> Option<PeerIx> {
         let manual = self.manual_failover.is_ready();
         if self.is_master() || (config.replica_no_failover && !manual) {
@@ -194,7 +194,8 @@ impl Bus {
             && !replication.has_synced
     }
 
-    /// Returns the age of the replica's data, less one node timeout, and the maximum age allowed.
+    /// Returns the age of the replica's data and the maximum age that allows a failover. As in
+    /// Redis, one node timeout is subtracted from the age.
     fn data_age(&self, ctx: &BusCtx<'_>) -> (Millis, Millis) {
         let node_timeout = ctx.config.node_timeout.0;
         let silence = ctx.cached_time.0 / 1_000 - ctx.replication().last_contact;
@@ -293,8 +294,8 @@ impl Bus {
         ahead.count() as u32
     }
 
-    /// Extends the election delay if the rank has got worse (§8.2.5). With `shards-take-turns`, an
-    /// improved rank also shortens it.
+    /// Extends the election delay if this replica's rank has worsened (§8.2.5). With
+    /// `shards-take-turns`, also shortens the delay if the rank has improved.
     fn update_rank(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         match self.rules.version.has(Rule::ShardsTakeTurns) {
             true if self.election.time != ctx.now.millis() => self.change_rank(ctx, master),
@@ -364,8 +365,8 @@ impl Bus {
         self.broadcast(ctx, MessageType::AuthRequest, &Body::Empty);
     }
 
-    /// Restarts the election of a manual failover. The random delay avoids splitting the vote again
-    /// with a replica of another shard that is also retrying.
+    /// Restarts the election for a manual failover. A random delay is added so that the vote is not
+    /// split again if a replica in another shard retries at the same time.
     fn repeat_election(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         self.schedule_election(ctx, master);
         let election = &mut self.election;
@@ -398,7 +399,7 @@ impl Bus {
         self.replace_my_master(ctx, true);
     }
 
-    /// Records why the failover cannot proceed and logs it at a limited rate
+    /// Records why the failover cannot proceed and logs the reason, subject to rate limiting
     /// (`clusterLogCantFailover`, §8.3b).
     fn cannot_fail_over(
         &mut self,
@@ -437,7 +438,7 @@ impl Bus {
         }
     }
 
-    /// Emits a notice with the details of a stale dataset or an expired election.
+    /// Notifies observers that the replica's data is too old or that its election has expired.
     fn report_cant_failover(&self, ctx: &mut BusCtx<'_>, reason: CantFailoverReason) {
         let election = &self.election;
         match reason {

@@ -312,8 +312,8 @@ fn stale_votes_win_next_election_15_11() {
     lab.kill(0);
     lab.run_until(5_000, |lab| lab.node(3).bus.is_master());
     let won = lab.node(3).bus.election.time;
-    // The winner is made a replica of another master, which fails within two node timeouts of the
-    // election.
+    // Make the winner a replica of another master, and fail that master within two node timeouts of
+    // the election.
     let other = lab.peer(3, 1);
     lab.act(3, |node, ctx| {
         node.bus.del_node_slots(node.bus.myself);

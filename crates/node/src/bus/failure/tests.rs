@@ -136,8 +136,8 @@ fn reports_from_replicas_are_ignored_5_9_2() {
     }
 }
 
-/// Observed on Valkey 8.1.8 and 9.1.2: after a takeover, the demoted master repeats the report that
-/// it made as a master.
+/// After a takeover, the demoted master repeats the failure report that it sent while it was a
+/// master. This was observed on Valkey 8.1.8 and 9.1.2.
 #[test]
 fn replica_report_triggers_quorum_check_since_valkey_9() {
     for (version, fails) in [("valkey-8.1", false), ("valkey-9.1", true)] {

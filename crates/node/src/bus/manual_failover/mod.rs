@@ -65,8 +65,9 @@ impl ManualFailover {
 }
 
 impl Bus {
-    /// Returns the replica that this master is handing over to. The cron pings it on every run so
-    /// that it receives the paused offset promptly (§7.4.4).
+    /// Returns the replica that requested the current manual failover from this master. The cron
+    /// pings that replica on every run, so that the replica promptly learns the master's final
+    /// replication offset (§7.4.4).
     pub(super) fn manual_failover_replica(&self) -> Option<PeerIx> {
         let manual = self.manual_failover;
         manual.replica.filter(|_| manual.in_progress() && self.is_master())
@@ -156,12 +157,14 @@ impl Bus {
         self.then(ctx, move |bus, ctx| {
             ctx.out.notice(Notice::Yields(bus.table.node(from)));
             bus.log(ctx, BusLine::FailoverRequested { by: bus.id_of(ctx.ids, from) });
-            // The inbound link belongs to no peer, so no pending ping is overwritten.
+            // Pass no peer, because this is an inbound link and the peer's pending ping time must
+            // not be overwritten.
             bus.send_heartbeat(ctx, link, None, MessageType::Ping);
         });
     }
 
-    /// Records the replication offset from the paused master's first PAUSED packet (§5.1.5d).
+    /// Records the master's replication offset from the first packet that has the PAUSED flag
+    /// (§5.1.5d).
     pub(super) fn note_paused_offset(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -190,7 +193,8 @@ impl Bus {
         }
         let Some(goal) = manual.master_offset else { return };
         let replication = ctx.replication();
-        // Without a link, the offset may belong to another replication history.
+        // If the replication link is down, the replica's offset may belong to a different
+        // replication history.
         let is_unsure = self.rules.version.has(Rule::PlannedFailoversNeedALink)
             && replication.has_master
             && !replication.is_connected;

@@ -18,8 +18,8 @@ fn fail_over(lab: &mut Lab, replica: usize, mode: FailoverMode) -> Reply {
     lab.on_bus(replica, |bus, ctx| bus.start_manual_failover(ctx, mode, ""))
 }
 
-/// Returns a node's log lines at `notice` level or above since line `from`, excluding those about
-/// replication.
+/// Returns a node's log lines at `notice` level or above, starting at line index `from`. Lines
+/// about replication are excluded.
 fn log_since(lab: &Lab, node: usize, from: usize) -> Vec<String> {
     let about_replication = [
         "MASTER <-> REPLICA",

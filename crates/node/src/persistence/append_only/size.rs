@@ -49,8 +49,8 @@ impl AofSize {
     }
 }
 
-/// Returns the size of a write in the file, where TTLs are stored as absolute times in
-/// milliseconds.
+/// Returns the number of bytes that a write takes up in the file. TTLs are stored as absolute times
+/// in milliseconds.
 fn bytes_in_file(write: &Write, now: Millis) -> u64 {
     let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
     let date_bytes = |number: &[u8], unit: i64, from: Millis| {

@@ -7,7 +7,8 @@ use sim_store::text::log::Level;
 
 use super::{log_since, masked, offsets, write};
 
-/// Returns three masters, of which node 0 has 5 MB of data and diskless sync enabled.
+/// Returns a cluster of three masters in which node 0 has 5 MB of data and has diskless sync
+/// enabled.
 fn streaming(delay: &str) -> Lab {
     let mut lab = Lab::formed(3, 0, 60_000);
     lab.run(3_000);
@@ -119,7 +120,7 @@ fn diskless_load_rejects_commands_9_0_2() {
     assert!(lab.node(1).server.storage.file.is_none(), "no file should be written");
 }
 
-/// Kills node 0 while node 1 is in the middle of a diskless load from it.
+/// Kills node 0 while node 1 is in the middle of a diskless sync with it.
 fn cut_off(load: &str) -> Lab {
     let mut lab = streaming("0");
     lab.act(1, |node, _| node.keys.insert_string(b"old", b"v"));

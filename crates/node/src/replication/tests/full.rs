@@ -221,8 +221,8 @@ fn child_pids_stay_unique_after_resetstat() {
     assert_eq!(by_children.count(), 1);
 }
 
-/// Interrupts node 1's load from node 0 by making it sync from node 2, and returns during the
-/// second load.
+/// Makes node 1 sync from node 2 while it is still loading the dataset of node 0. Returns while the
+/// second load is in progress.
 fn cut_short() -> Lab {
     let mut lab = Lab::formed(3, 0, 60_000);
     lab.run(3_000);

@@ -22,8 +22,8 @@ fn converged() -> Lab {
     lab
 }
 
-/// Returns a node's log lines at `notice` level or above since line `from`, prefixed with the role
-/// character.
+/// Returns a node's log lines at `notice` level or above, starting at line index `from`. Each line
+/// is prefixed with the role character.
 fn log_since(lab: &Lab, node: usize, from: usize) -> Vec<String> {
     lab.lines[from..]
         .iter()

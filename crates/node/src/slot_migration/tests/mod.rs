@@ -30,7 +30,7 @@ fn slow_down(lab: &mut Lab) {
     (0..6).for_each(|node| lab.node(node).config.rdb_key_save_delay = 100_000);
 }
 
-/// Returns one field of every migration that `command` lists.
+/// Returns the value of the field `name` for each migration that `command` lists.
 fn listed(lab: &mut Lab, node: usize, command: &str, name: &str) -> Vec<String> {
     let Reply::Array(all) = lab.ask(node, command) else { panic!("expected an array") };
     all.iter().map(|one| field(one, name)).collect()

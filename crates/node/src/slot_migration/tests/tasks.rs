@@ -17,7 +17,7 @@ fn slow() -> Lab {
     lab
 }
 
-/// Returns one field of every task on a node.
+/// Returns the value of the field `name` for each task on a node.
 fn fields(lab: &mut Lab, node: usize, name: &str) -> Vec<String> {
     listed(lab, node, "CLUSTER MIGRATION STATUS ALL", name)
 }
