@@ -17,7 +17,7 @@ const OTHER_SEEDS: u64 = 4;
 
 /// Reruns a test case with known fixes applied, using its own seed and a few others.
 ///
-/// [`ViolationOrigin`](super::cause::BreachOrigin) does a more thorough analysis after shrinking.
+/// [`ViolationOrigin`](super::cause::ViolationOrigin) does a more thorough analysis after shrinking.
 pub(super) struct TriageRuns<'a> {
     /// `None` if the test case fails to load.
     plan: Option<Plan>,
