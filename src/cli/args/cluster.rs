@@ -27,7 +27,8 @@ pub(in crate::cli) struct WhatifArgs {
     pub(in crate::cli) nodes: PathBuf,
 
     /// The faults, written as scenario steps: `kill host 10.0.0.5`, `partition zone a | rest`. Use
-    /// `each host`, `each zone` or `each master` to try every one in turn.
+    /// `each host`, `each zone` or `each master` to simulate the fault on each host, zone or master
+    /// in turn.
     #[arg(value_name = "FAULT", required = true)]
     pub(in crate::cli) faults: Vec<String>,
 

@@ -30,14 +30,14 @@ Examples:
 
 Exit codes:
   0    success
-  1    an assertion, snapshot or safety invariant failed, or `diagnose` or
-       `verify` found a problem
+  1    an assertion failed, a snapshot did not match, a safety invariant was
+       violated, or `diagnose` or `verify` found a problem
   2    invalid arguments or input, a step that cannot run, or an I/O error
-  3    a wait or the run timed out, or a liveness invariant was violated
+  3    the scenario timed out, or a liveness invariant was violated
   4    a `fuzz` campaign is incomplete
   101  internal error: a bug in sim
   130  interrupted by SIGINT (143: by SIGTERM)
-  `sim serve -- COMMAND` exits with the code of COMMAND.";
+  `sim serve -- COMMAND` exits with COMMAND's exit code.";
 
 /// Returns the command-line definition with grouped help.
 pub(in crate::cli) fn command() -> Command {

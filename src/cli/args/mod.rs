@@ -66,7 +66,7 @@ pub(super) enum CliCommand {
     Timeline(TimelineArgs),
     /// Explain why an event did or did not happen.
     Why(WhyArgs),
-    /// Play a run in the terminal.
+    /// Replay a run as an animation in the terminal.
     Watch(WatchArgs),
     /// Export a run as an interactive web page.
     Page(PageArgs),
@@ -76,7 +76,7 @@ pub(super) enum CliCommand {
     Sweep(SweepArgs),
     /// Search for fault schedules that violate an invariant.
     Fuzz(FuzzArgs),
-    /// Run a scenario on real servers and compare with the simulator.
+    /// Compare the simulation of a scenario with real servers.
     #[cfg(unix)]
     Verify(VerifyArgs),
     /// Learn failure detection and failover in five-minute lessons.
@@ -96,7 +96,7 @@ pub(super) enum CliCommand {
     Man(ManArgs),
     /// List or compare the modelled Redis and Valkey versions.
     Versions(VersionsArgs),
-    /// Print the JSON Schema of scenario files.
+    /// Print the JSON Schema for scenario files.
     Schema,
     /// Print a shell completion script.
     Completions {
@@ -133,7 +133,7 @@ pub(super) struct LessonArgs {
     #[arg(long, value_name = "FILE", requires = "lesson", alias = "ground")]
     pub(super) export: Option<PathBuf>,
 
-    /// Check whether this scenario reaches the lesson's goal.
+    /// Check whether this scenario meets the lesson's goal.
     #[arg(
         long,
         value_name = "FILE",

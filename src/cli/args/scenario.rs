@@ -11,7 +11,7 @@ pub(in crate::cli) struct RunArgs {
     #[command(flatten)]
     pub(in crate::cli) scenario: ScenarioArgs,
 
-    /// Stop at this time: an offset (`+90s`), a time of day (`05:17:41`) or a date, in UTC.
+    /// Stop at this time: an offset (`+90s`), or a UTC time (`05:17:41`) or date.
     #[arg(long, value_name = "TIME")]
     pub(in crate::cli) until: Option<String>,
 
@@ -75,7 +75,7 @@ pub(in crate::cli) struct TimelineArgs {
     #[command(flatten)]
     pub(in crate::cli) scenario: ScenarioArgs,
 
-    /// Start at this time: an offset on the timeline (`+2.5s`), a time of day (`05:17:41`) or a date, in UTC.
+    /// Start at this time: an offset on the timeline (`+2.5s`), or a UTC time (`05:17:41`) or date.
     #[arg(long, alias = "from", value_name = "TIME")]
     pub(in crate::cli) since: Option<String>,
 
@@ -103,8 +103,8 @@ pub(in crate::cli) struct WatchArgs {
     #[command(flatten)]
     pub(in crate::cli) scenario: ScenarioArgs,
 
-    /// Print the frames at these comma-separated times instead of playing the run. A time is an offset on the timeline
-    /// (`5s`), a time of day (`05:17:41`) or a date, in UTC.
+    /// Print the frames at these comma-separated times instead of playing the run. A time is an
+    /// offset on the timeline (`5s`), or a UTC time (`05:17:41`) or date.
     #[arg(long, value_name = "TIME", value_delimiter = ',')]
     pub(in crate::cli) at: Vec<String>,
 }
@@ -114,14 +114,15 @@ pub(in crate::cli) struct WhyArgs {
     #[command(flatten)]
     pub(in crate::cli) scenario: ScenarioArgs,
 
-    /// A question (`why did 7000 fail?`, `why was there no failover?`), a `wait until` condition
-    /// (`7001 sees 7000 fail`; prefix it with `not` to ask why it did not happen), `lost KEY`,
-    /// `7000 refused get` or `broken INVARIANT`. If omitted, lists suggested questions.
+    /// The question to answer, such as `why did 7000 fail?`. You can also give a `wait until`
+    /// condition such as `7001 sees 7000 fail`, and prefix it with `not` to ask why it never held.
+    /// Use `lost KEY` to explain a lost write, `7000 refused get` to explain a rejected command, or
+    /// `broken INVARIANT` to explain a violation. If omitted, lists suggested questions.
     #[arg(value_name = "QUESTION")]
     pub(in crate::cli) question: Option<String>,
 
     /// Explain why the condition holds at this time, rather than when it first became true. TIME is
-    /// an offset on the timeline (`+2.5s`), a time of day or a date, in UTC.
+    /// an offset on the timeline (`+2.5s`), or a UTC time or date.
     #[arg(long, value_name = "TIME")]
     pub(in crate::cli) at: Option<String>,
 

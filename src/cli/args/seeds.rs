@@ -79,7 +79,8 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) scenario: Option<PathBuf>,
 
-    /// The profile that generates the test cases: `default`, `partitions`, or a file (see `sim man fuzz`).
+    /// The profile used to generate test cases: `default`, `partitions`, or a file (see `sim man
+    /// fuzz`).
     #[arg(long, value_name = "PROFILE", default_value = "default")]
     pub(in crate::cli) profile: String,
 
@@ -91,8 +92,8 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// Pass `known` to fix all known protocol bugs in the simulated servers, so that only new bugs
-    /// are reported.
+    /// Pass `known` to simulate servers without the known protocol bugs, so that only new bugs are
+    /// reported.
     #[arg(long, value_name = "WEAKNESSES", value_parser = ["known"])]
     pub(in crate::cli) without: Option<String>,
 
@@ -168,9 +169,9 @@ pub(in crate::cli) enum SweepFormat {
     /// A summary table, in seconds.
     #[value(name = "text", alias = "table")]
     Table,
-    /// CSV in microseconds, including every run.
+    /// CSV that includes every run, with times in microseconds.
     Csv,
-    /// JSON Lines in microseconds, including every run.
+    /// JSON Lines that include every run, with times in microseconds.
     Json,
     /// An SVG plot with a curve for each distribution.
     Svg,

@@ -46,7 +46,8 @@ pub(in crate::cli) struct ServeArgs {
     #[arg(long, value_name = "KEY=VALUE")]
     pub(in crate::cli) set: Vec<String>,
 
-    /// Save the session, including the clients' commands, as a scenario that `sim run` replays.
+    /// Save the session, including the clients' commands, as a scenario that can be replayed with
+    /// `sim run`.
     #[arg(long, value_name = "FILE")]
     pub(in crate::cli) save: Option<PathBuf>,
 

@@ -50,7 +50,7 @@ pub fn encode(packet: &Packet, ids: &Ids) -> Vec<u8> {
     encode_with(packet, (0, Vec::new()), ids)
 }
 
-/// Encodes a packet for a receiver that [supports extensions](takes_extensions).
+/// Encodes a packet for a receiver that [supports extensions](supports_extensions).
 #[must_use]
 pub fn encode_extended(packet: &Packet, ids: &Ids) -> Vec<u8> {
     match packet.kind {

@@ -131,11 +131,11 @@ pub struct InvariantChecker {
     deadlines: Vec<Option<Time>>,
     /// The first of these times.
     next: Option<Time>,
-    /// The cluster has settled before its time, as the caller [has seen](Judge::is_content).
+    /// Whether [`InvariantChecker::try_settle_early`] found the cluster quiescent.
     has_settled_early: bool,
     /// When anything was recorded last.
     last_event_at: Time,
-    /// Until when it is known how things are, if that is [later](Judge::foresee) than now.
+    /// The time up to which the state is known after [`InvariantChecker::skip_to_deadlines`].
     known_until: Time,
     report: Report,
 }

@@ -1,7 +1,7 @@
 //! Client-side consistency checks, which read each key before incrementing it and compare the
 //! result with the last reply.
 //!
-//! These checks detect fewer problems than the [audit](crate::workload::books). For example, an
+//! These checks detect fewer problems than the [audit](crate::workload::history). For example, an
 //! unacknowledged write goes unnoticed if the client's retry succeeds.
 
 use crate::workload::history::KeyNo;

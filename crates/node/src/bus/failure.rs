@@ -19,7 +19,8 @@
 //!
 //! Redis 6.2 evaluates the quorum only when gossip from a master arrives, so the only master of a
 //! cluster can never be marked as FAIL. Version rules change when the quorum is evaluated and whose
-//! reports count.
+//! reports count. Valkey 8.1 and later also mark a node as FAIL without a quorum when a node with a
+//! different ID answers at its address (see `handshake`).
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::notice::{FailEvidence, Suspicion};

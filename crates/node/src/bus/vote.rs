@@ -1,21 +1,24 @@
 //! The master's side of an election, as in `clusterSendFailoverAuthIfNeeded` (§8.4, §5.10).
 //!
-//! Only masters that own slots vote. Any other node ignores the request silently. `may_vote` then
-//! refuses the vote for the first of these reasons that applies:
+//! Only masters that own slots vote. Any other node ignores the request silently, and so does a
+//! master that is excluded by the experimental rules `takeovers-have-no-vote` or
+//! `minorities-do-not-vote`. Otherwise, `may_vote` refuses the vote for the first of these reasons
+//! that applies:
 //!
 //! 1. The request's epoch is lower than the voter's `currentEpoch`, so the election is stale.
 //! 2. The voter has just restarted and its cluster state is not `ok` yet (Valkey 9.1).
 //! 3. The voter has already voted in this epoch. One vote per epoch means that at most one replica
 //!    can reach a majority.
 //! 4. The requester is a master, or the voter does not know its master.
-//! 5. The voter has not marked that master as FAIL, and the request lacks the FORCEACK flag of a
-//!    manual failover.
+//! 5. The voter has not marked that master as FAIL, and the request lacks the FORCEACK flag, which
+//!    a manual failover sets.
 //! 6. The voter voted for a replica of the same master less than two node timeouts ago, and that
-//!    replica may still be taking over. Valkey 8.1 and later skip this check.
+//!    replica may still be taking over. Valkey 8.1 and later skip this check, as do forced
+//!    requests under the experimental rule `ordered-elections-are-repeated`.
 //! 7. A requested slot is owned by a node with a higher config epoch than the request's, so the
-//!    replica's view is stale.
+//!    replica's view is stale. Valkey 8.1 and later also send the replica an UPDATE.
 //!
-//! There is no refusal message. The voter only logs the reason, and an election without a majority
+//! There is no refusal message. The voter logs the reason, and an election without a majority
 //! times out. A granted vote is saved to `nodes.conf` before the ACK leaves, which prevents a
 //! second vote in the same epoch after a restart.
 

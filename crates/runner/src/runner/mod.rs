@@ -106,7 +106,7 @@ pub fn run_watched(
 }
 
 /// Runs a plan like [`run_watched`]. If the pacer cancels the run, it ends with
-/// [`Ending::Cancelled`].
+/// [`Ending::Unheard`].
 pub(crate) fn run_paced(
     plan: &Plan,
     options: &Options,
@@ -125,7 +125,7 @@ pub(crate) fn run_paced(
 }
 
 /// Runs a plan until `is_enough` returns true for the violations found so far. The run then ends
-/// with [`Ending::Cancelled`].
+/// with [`Ending::Unheard`].
 pub fn run_until_violation(
     plan: &Plan,
     options: &Options,

@@ -14,10 +14,14 @@
 //! 3. **Validation.** In `ScriptCheck::now` (`plan/validate.rs`), reject uses of the step that are
 //!    certain to fail.
 //! 4. **Interpreter.** Execute the step in `crates/runner/src/runner/interpreter`.
-//! 5. **Manual.** Document the step in `docs/scenario.md`.
+//! 5. **Tools.** If the step names nodes, renumber them in `crates/tools/src/fuzz/shrink/renumber.rs`.
+//!    If real servers cannot run it, refuse it in `crates/tools/src/verify/unsupported.rs`.
+//! 6. **Tests and manual.** Add the step to the round-trip test in `step/text/tests`, and document
+//!    it in `docs/scenario.md`.
 //!
-//! The `match` expressions in the writer, the validator and the interpreter are exhaustive, so the
-//! compiler will report any that do not handle the new variant.
+//! The compiler reports a missing variant in the writer, the validator, the interpreter and the
+//! shrinker. It does not report one in `unsupported.rs` or in predicates such as
+//! `Step::is_assertion`, which have a default arm.
 
 mod build;
 mod client;

@@ -16,7 +16,8 @@ use sim_engine::invariants::{Invariant, Violation, violation_id, violation_messa
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Signature {
     pub invariant: Invariant,
-    /// The violation message. The wording may change, so use [`Signature::id`] for comparisons.
+    /// The violation message. The wording may change between releases, so store
+    /// [`Signature::id`] instead.
     pub way: Cow<'static, str>,
 }
 

@@ -36,7 +36,7 @@ pub enum KeyValue {
 /// Read-only access to all nodes at one point in time.
 ///
 /// Methods that read a node's cluster state return `None` if the node has no process, is not in
-/// cluster mode, or [does not respond](ClusterView::is_silent).
+/// cluster mode, or [does not respond](ClusterView::is_unresponsive).
 pub trait ClusterView {
     /// Returns the state of a node's process.
     fn status(&self, node: NodeNo) -> ProcessStatus;

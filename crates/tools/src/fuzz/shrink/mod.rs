@@ -7,9 +7,10 @@
 //! 2. Remove steps, in chunks that start at half of the script and halve down to one step
 //!    (`drop_steps`).
 //! 3. Remove one replica per master or a whole shard, keeping at least three masters (`nodes`). The
-//!    remaining steps are renumbered to match (`renamed`).
+//!    remaining steps are renumbered to match (`renumber`).
 //! 4. Remove nodes that join later, and upgrade fewer nodes (`added`).
-//! 5. Reset network and server settings to their defaults (`ground`).
+//! 5. Reset network and server settings to their defaults (`settings`). The node timeout is
+//!    always kept, and so is the AOF if the test case overrides rules.
 //!
 //! The passes repeat until none makes progress. Then the durations are rounded and shortened
 //! (`times`), and the passes run again.
