@@ -167,7 +167,7 @@ impl Cluster {
         }
     }
 
-    /// Ticks every node once per 100 ms, with the ticks spread evenly.
+    /// Ticks each node every 100 ms. The nodes' ticks are evenly staggered.
     fn run(&mut self, millis: u64) {
         let count = self.nodes.len() as u64;
         let start = self.now;

@@ -1,5 +1,5 @@
-//! Benchmarks a 3+3 cluster under 200 writes per second and several faults. The throughput is in
-//! virtual seconds per wall-clock second.
+//! Benchmarks a cluster of three masters and three replicas with 200 writes per second and several
+//! faults. The throughput is in virtual seconds per wall-clock second.
 
 use divan::counter::ItemsCount;
 use redis_cluster_sim::runner::record::{Ending, Silence};

@@ -15,7 +15,7 @@ use redis_cluster_sim::scenario::diagnostic::Rejected;
 
 /// The maximum number of test cases per defect.
 const PLANS: u64 = 2_000;
-/// A violation is considered rare if it occurs at most once per this many test cases.
+/// A violation counts as rare if it occurs at most once in this many test cases.
 const RARE: u64 = 500;
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -64,9 +64,9 @@
 //!
 //! # Stability
 //!
-//! The items on this page are the stable API. They are implemented in the `sim-*` crates of the
-//! workspace, which `docs/architecture.md` describes and whose interfaces may change.
-//! `default-features = false` leaves out the command line and its dependencies.
+//! The items on this page are the stable API. They are implemented in the workspace's `sim-*`
+//! crates (see `docs/architecture.md`), whose own interfaces are unstable. Set
+//! `default-features = false` to build without the CLI and its dependencies.
 
 mod challenge;
 #[doc(hidden)]

@@ -6,11 +6,10 @@
 
 // Gaps longer than this many microseconds are collapsed.
 const MAX_GAP = 3 * Math.max(1, ...RUNS.map(({ timeout }) => timeout)) * 1000;
-// The fractions of the width that are reserved before the first stop and after the last.
+// The left and right margins, as fractions of the width.
 const [LEFT_MARGIN, RIGHT_MARGIN] = [0.04, 0.08];
 
-// The stops, which are the positions that the step buttons move between. Steps from different runs
-// share a stop if they happen at the same time.
+// The positions where the step buttons stop. Simultaneous steps from different runs share a stop.
 const STOPS = (() => {
   const next = RUNS.map(() => 0);
   const stops = [];
@@ -26,7 +25,7 @@ const STOPS = (() => {
   }
 })();
 
-// Returns the index of the stop at which a step is complete.
+// Returns the index of the stop at the end of a step.
 const stopOf = (run, { at, end }) => firstWhere(STOPS, (stop) => stop.at >= at && stop.ends[run] >= end);
 
 const AXIS = (() => {
@@ -45,8 +44,8 @@ const AXIS = (() => {
 const stopAt = ({ at, counts }) =>
   firstWhere(STOPS, (stop) => stop.at > at || stop.ends.some((end, run) => end > counts[run])) - 1;
 
-// Interpolates the position of a time that lies after `stop`. If some of the next stop's events
-// have already been applied, the position snaps to the next stop.
+// Interpolates the position of a time between `stop` and the next stop. Snaps to the next stop if
+// some of its events have already been applied.
 function positionAfterStop(stop, at, isInsideNext) {
   if (stop < 0) return isInsideNext && STOPS.length ? AXIS.positions[0] : 0;
   const from = AXIS.positions[stop];
@@ -58,7 +57,7 @@ function positionAfterStop(stop, at, isInsideNext) {
   return from + fraction * (AXIS.positions[stop + 1] - from);
 }
 
-// Returns the position of time `at`, given that `count` events of one run have been applied.
+// Returns the axis position for time `at`, after `count` events of the given run have been applied.
 function positionOfCount(run, at, count) {
   const stop = firstWhere(STOPS, (stop) => stop.at > at || stop.ends[run] > count) - 1;
   return positionAfterStop(stop, at, count > (STOPS[stop]?.ends[run] ?? 0));
@@ -74,7 +73,7 @@ function positionOf(moment) {
   );
 }
 
-// Returns the moment at which all events up to time `at` have been applied.
+// Returns the moment for time `at`, including all events up to that time.
 const momentAt = (at) => ({ at, counts: RUNS.map((run) => run.countAt(at)) });
 
 const momentOf = (stop) =>
@@ -87,7 +86,7 @@ function momentAtPosition(position) {
   const [from, to] = [AXIS.positions[stop], AXIS.positions[stop + 1]];
   const [start, end] = [STOPS[stop].at, STOPS[stop + 1].at];
   const at = Math.round(start + ((end - start) * (position - from)) / (to - from));
-  // Stops with the same timestamp have separate positions, so snap to the stop instead of the time.
+  // Several stops can share a timestamp, so snap to the stop itself rather than to its time.
   if (at <= start || at >= end) return momentOf(stop);
   return momentAt(at);
 }

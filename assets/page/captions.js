@@ -20,7 +20,8 @@ const GONE = {
 const timeout = (node) => seconds(RUN.nodes[node].timeout);
 const capitalise = (text) => `${text[0].toUpperCase()}${text.slice(1)}`;
 
-// Joins a list of nodes with the matching verb form, as in "7001 votes" or "7001 and 7002 vote".
+// Formats a list of nodes followed by a singular or plural verb, such as "7001 votes" or "7001 and
+// 7002 vote".
 const withVerb = (nodes, single, several) => `${list(nodes)} ${plural(unique(nodes).length, single, several)}`;
 
 // Returns the distinct nodes that appear in the given field of the events.
@@ -60,7 +61,7 @@ function cutOff(ways) {
   return `Traffic from ${list(from)} to ${isAll(to) ? "the other nodes" : list(to)} is blocked`;
 }
 
-// Explains which of the nodes that flagged a peer count towards the quorum.
+// Explains which of the reporting nodes count towards the quorum.
 function quorumDetail(state, nodes) {
   const voters = state.voters(nodes[0]);
   const masters = unique(nodes).filter((node) => voters.includes(node));
@@ -75,13 +76,13 @@ const refusing = (events) =>
     "node",
   );
 
-// Returns an extra sentence that names the nodes that missed a message, or an empty string.
+// Returns a sentence listing the nodes that missed a message, or an empty string if none did.
 function lost(events) {
   const missed = unique(events.flatMap(({ missed }) => missed ?? []));
   return missed.length ? ` The message does not reach ${list(missed)}.` : "";
 }
 
-// Returns an extra sentence with the message's delay, or an empty string.
+// Returns a sentence describing the message's delay, or an empty string if it was not delayed.
 const late = ([{ at, sent }]) =>
   sent === undefined ? "" : ` The message was delayed by ${duration(at - sent)}.`;
 
@@ -103,8 +104,8 @@ function quorumCaption(events, state) {
   ];
 }
 
-// Returns the headline for nodes that clear a failure flag. In a large cluster, the headline
-// includes the time at which the last node cleared the flag.
+// Returns the headline for nodes that clear a failure flag. In a large cluster, it also says when
+// the last node did so.
 function flagCleared({ events, nodes, at }, flag) {
   const took = CLUSTER.length > UNGROUPED_MAX && at > events[0].at ? `, by ${duration(at - RUN.zero)}` : "";
   return `${withVerb(nodes, "clears", "clear")} ${flag} for ${list(named(events, "about"))}${took}.`;

@@ -101,7 +101,7 @@ const goBack = () => {
 };
 const goForward = () => goToStop(stopAt(now) + 1);
 
-// The indices of the stops that are milestones.
+// The stop index of each milestone.
 const MILESTONE_STOPS = unique(RUNS.flatMap(({ steps, milestones }, run) => milestones.map(({ step }) => stopOf(run, steps[step])))).sort((a, b) => a - b);
 
 const goToNextMilestone = () => goToStop(MILESTONE_STOPS.find((stop) => stop > stopAt(now)) ?? STOPS.length - 1);

@@ -4,9 +4,9 @@
 // apart.
 const TOLERANCE = 100_000;
 
-// The first step of either run that has no match in the other run, as
-// `{ run, at, end, what, later }`. If the same step occurs later in the other run, `later` is the
-// time of that step. The value is null if there is only one run or the runs do not differ.
+// The first step at which the two runs differ, as `{ run, at, end, what, later }`. If the step also
+// occurs later in the other run, `later` is its time there. Null if there is only one run or the
+// runs are identical.
 const DIFFERENCE = (() => {
   if (RUNS.length < 2) return null;
   const allHeadlines = RUNS.map((run) => run.headlines());

@@ -17,13 +17,14 @@ if (HAS_RINGS) {
   }
 }
 
-// With more rings than this, the peer names do not fit and the matrix is shown as well.
+// The maximum number of rings that can be labelled with peer names. Above this, the matrix is shown
+// as well.
 const NAMED_RINGS_MAX = 7;
 const ARE_NAMED = MEMBERS.length <= NAMED_RINGS_MAX + 1;
 document.body.classList.toggle("ringed", HAS_RINGS && ARE_NAMED && Boolean(HOST.moved));
 
-// The element that contains the rings of each card. Rings are hidden from screen readers, which use
-// the matrix instead.
+// The container element for each card's rings. The rings are hidden from screen readers because the
+// matrix has the same information.
 const ringsOf = new Map([...RINGS].map(([node, rings]) => [node, element("span", { "class": `rings ${ARE_NAMED ? "" : "many"}`, "aria-hidden": "true" }, ...rings.values())]));
 
 // The heartbeats loaded so far: receive times for each pair of nodes, and all packets ordered by
@@ -82,7 +83,7 @@ function ringPosition(node, about) {
   return positions.get(ring);
 }
 
-// Clears the canvas. Its size and colours are only refreshed after the layout cache is reset.
+// Clears the canvas. Also refreshes its size and colours if the layout cache has been reset.
 function clearCanvas() {
   const scale = devicePixelRatio;
   if (!positions.size) {

@@ -1,9 +1,9 @@
-// The failure detection matrix. Each row is one node's view of the nodes in the columns. In a large
-// cluster, nodes with identical views share a row.
+// The failure detection matrix. Each row shows one node's view of its peers. In a large cluster,
+// nodes with identical views share a row.
 
 const MATRIX = part("matrix");
-// Above this many nodes, the rows are grouped, and a node only gets a column if it is flagged at
-// some point in the run.
+// Above this many nodes, rows are grouped and columns are limited to nodes that are flagged during
+// the run.
 const MATRIX_MAX = 12;
 const IS_GROUPED = MEMBERS.length > MATRIX_MAX;
 
@@ -88,7 +88,7 @@ function groups(state) {
   const all = new Map();
   for (const node of MEMBERS) {
     const kinds = SUBJECTS.map((about) => cellOf(state, node, about));
-    // Treat a node's view of itself as healthy so that the node can share a row with other nodes.
+    // Treat the `self` cell as healthy, or no two nodes could share a row.
     const key = node === chosen ? "chosen" : kinds.map((kind) => (kind === "self" ? "well" : kind)).join();
     if (!all.has(key)) all.set(key, { nodes: [], kinds: key === "chosen" ? kinds : key.split(",") });
     all.get(key).nodes.push(node);

@@ -71,7 +71,7 @@ function port(node, shift, channel) {
   const x = card.offsetLeft + card.offsetWidth * (0.5 + shift);
   if (row === 0) return { x, y: card.offsetTop + card.offsetHeight, side: -1 };
   if (row === 1) return { x, y: card.offsetTop, side: 1 };
-  // Route arrows to replicas in lower rows through the gap to the left of their column.
+  // Arrows to replicas in lower rows go through the gap to the left of the column.
   return { x: card.offsetLeft - 5, y: card.offsetTop + card.offsetHeight / 2, side: 0, end: card.offsetLeft };
 }
 
@@ -87,8 +87,8 @@ function arrowHead({ x, y, side, end }) {
   return `M${x} ${y}l${-size} ${-side * 1.6 * size}h${2 * size}z`;
 }
 
-// Returns the x coordinate at which the arrow for an undelivered message stops. This is the first
-// partition in its path, or the receiver's column if there is no partition.
+// Returns the x coordinate where the arrow for an undelivered message ends. The arrow stops at the
+// first partition line, or at the receiver's column if there is none.
 function deadEnd(start, { x }) {
   const walls = [...STAGE.querySelectorAll(".wall")].map((wall) => wall.offsetLeft);
   const between = walls.filter((wall) => (wall - start.x) * (wall - x) < 0);
@@ -125,7 +125,7 @@ function drawMessages(state, step) {
   if (!message?.from.length || !SHOWN.length) return;
   const { from, to, missed, text, kind } = message;
   const channel = channelLevel();
-  // All nodes without a card share one endpoint.
+  // Nodes that have no card share a single arrow endpoint.
   const endpoints = (nodes) => unique(nodes.map((node) => (CARDS.has(node) ? node : null)));
   const senders = endpoints(from);
   const isOther = (node) => !senders.includes(node);

@@ -1,8 +1,8 @@
 // Node lists and formatting helpers for one run.
 
 const ALL = RUN.nodes.map((_, node) => node);
-// `CLUSTER` contains all nodes except standalone servers. `MEMBERS` contains the nodes of `CLUSTER`
-// that are shown on the page.
+// `CLUSTER` lists all nodes except standalone servers. `MEMBERS` is the subset that is shown on the
+// page.
 const CLUSTER = ALL.filter((node) => !RUN.nodes[node].plain);
 const MEMBERS = CLUSTER.filter((node) => !RUN.nodes[node].left_out);
 

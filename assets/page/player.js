@@ -4,15 +4,13 @@
 
 // The kinds of steps for which playback slows down.
 const DECISIONS = ["suspect", "reported", "fail", "candidate", "election", "vote", "promoted"];
-// The minimum real time, in milliseconds, that playback takes to reach a step listed in
-// `DECISIONS`.
+// The minimum playback time for a step in `DECISIONS`, in wall-clock milliseconds.
 const MIN_DECISION_MS = 1200;
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
-// The segment being played, from moment `from` to time `to`. `stop` is the stop at the end of the
-// segment, or null if there is none. The segment takes `durationMs` to play, and its last frame is
-// then held for `holdMs()`.
+// The current playback segment, which runs from moment `from` to time `to`. It ends at `stop`,
+// which may be null. It plays for `durationMs` and then pauses for `holdMs()`.
 let segment = null;
 let frame = null;
 
@@ -21,14 +19,14 @@ const isPlaying = () => frame !== null;
 // Estimates the time needed to read the current caption, in milliseconds.
 const readingTime = () => 900 + 28 * captionText.length;
 
-// Returns the playback segment that leads to the next stop on a standalone page.
+// Returns the next segment to play on a standalone page. It ends at the next stop.
 function captionSegment(from, next) {
   if (next === STOPS.length) return null;
   const isSeen = !reducedMotion.matches && STOPS[next].at - from.at >= 200_000;
   return { from, stop: next, to: STOPS[next].at, durationMs: isSeen ? 1200 : 0, holdMs: readingTime };
 }
 
-// Returns the next playback segment in the playground, where the user controls the speed.
+// Returns the next segment to play in the playground, at the speed selected by the user.
 function liveSegment(from, next) {
   const speed = HOST.speed();
   const stop = STOPS[next]?.at <= HOST.end ? next : null;

@@ -6,7 +6,7 @@ function showRun(RUN, BOX, INDEX) {
   // State can only be replayed forwards, so seeking backwards rebuilds it from the start.
   let state = new State();
 
-  // Draws a moment and returns its caption as `[headline, explanation]`.
+  // Draws the state at the given moment and returns the caption as `[headline, explanation]`.
   function draw(at, count) {
     if (state.applied > count) state = new State();
     state.advance(count);
@@ -26,7 +26,7 @@ function showRun(RUN, BOX, INDEX) {
     return [what, why];
   }
 
-  // Updates only the animations, for frames in which no event occurs.
+  // Updates only the animations. Used for frames with no new events.
   function drawTime(at) {
     state.time = at;
     drawRings(state, false);

@@ -4,7 +4,7 @@ const SLOTS = 16384;
 const NO_OWNER = -1;
 
 class SlotMap {
-  // A shared map is immutable, so nodes that agree can use the same one.
+  // Shared maps are copy-on-write, so nodes with the same view can use a single map.
   constructor(owners = new Int32Array(SLOTS).fill(NO_OWNER), isShared = false) {
     this.owners = owners;
     this.isShared = isShared;

@@ -66,7 +66,7 @@ STAGE.classList.toggle("deep", HAS_REPLICAS);
 // The playground has less vertical space, so it switches to compact cards sooner.
 STAGE.classList.toggle("low", !IS_DENSE && SHOWN.some((column) => column.length > (HOST.moved ? 2 : 3)));
 STAGE.style.setProperty("--columns", SHOWN.length);
-// Notes about the nodes that are not on the stage.
+// Notes about the nodes that are not displayed.
 const ABSENT = (() => {
   const below = COLUMNS.length - SHOWN.length;
   const leftOut = CLUSTER.length - MEMBERS.length;

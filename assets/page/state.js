@@ -12,11 +12,11 @@ const OUTAGES = (() => {
   return merged;
 })();
 
-// All events in time order, including two kinds of synthetic events. A `silent` event marks the
-// sending of a ping that later led to PFAIL, and a `writable` event marks the end of an outage.
+// All events in time order, plus two kinds of synthetic events. `silent` marks a ping that went
+// unanswered and led to PFAIL. `writable` marks the end of an outage.
 //
-// When timestamps are equal, failure reports sort before their consequences, so that a message with
-// several reports forms a single step.
+// On equal timestamps, failure reports sort before the events they cause. This keeps all the
+// reports from one message in a single step.
 const EVENTS = (() => {
   const silences = RUN.events
     .filter((event) => event.is === "suspect" && event.silent !== null)
@@ -110,7 +110,7 @@ class State {
     CHANGES[event.is]?.(this, event);
   }
 
-  // Applies events until `count` of them have been applied.
+  // Advances the state to the end of the first `count` events.
   advance(count) {
     while (this.applied < count) this.apply(EVENTS[this.applied++]);
   }
@@ -191,7 +191,7 @@ function setLinks(state, ways, isCut) {
   }
 }
 
-// The state update for each kind of event.
+// The handlers that update the state, keyed by event type.
 const CHANGES = {
   "down"(state, { node, how }) {
     const nodeState = state.nodes[node];

@@ -8,7 +8,7 @@ const UNGROUPED_MAX = 15;
 // Events more than this many microseconds apart are never merged.
 const MERGE_WINDOW = 1_000_000;
 
-// The columns of the stage, each with a master and its replicas as of the start of the run.
+// The stage columns. Each one holds a master and its replicas, based on their initial roles.
 const COLUMNS = (() => {
   const masterOf = (node) => RUN.opening.nodes[node].master;
   const masters = MEMBERS.filter((node) => masterOf(node) === null);
@@ -46,7 +46,7 @@ function isStepEvent(state, event, next) {
   if (event.found) return false;
   switch (event.is) {
     case "reported": {
-      // Reports about a responsive peer have no effect, so only show the report that completes the
+      // Reports about a responsive peer have no effect, so hide them unless they complete the
       // quorum.
       const { health } = state.peer(event);
       const isLast = state.reportersOf(event.node, event.about).length + 1 === state.needed(event.node);
@@ -79,7 +79,7 @@ function isStepEvent(state, event, next) {
   }
 }
 
-// Returns true if the step's caption also covers a change of cluster state. Otherwise the change
+// Returns true if the step's caption already describes the cluster state change. If not, the change
 // gets its own step.
 const coversStateChange = (step, { ok }) => (ok ? ["up", "promoted"] : ["fail"]).includes(step.is);
 
@@ -124,8 +124,8 @@ function joins(step, event) {
   }
 }
 
-// Removes and returns the earlier step that this event should be merged into, or returns null. In a
-// large cluster, events that clear a flag form a single step even if other events occur in between.
+// Removes and returns an earlier step to merge this event into, or null if there is none. In a
+// large cluster, events that clear a flag are merged even if they are not consecutive.
 function takeEarlier(steps, event) {
   if (CLUSTER.length <= UNGROUPED_MAX || !["cleared", "relieved"].includes(event.is)) return null;
   const index = steps.findLastIndex(({ is }) => is === event.is);
@@ -133,8 +133,8 @@ function takeEarlier(steps, event) {
   return steps.splice(index, 1)[0];
 }
 
-// Returns the status shown in a node's lane. For a running node, this is the most severe flag that
-// it has set on any peer.
+// Returns the status shown in a node's lane. A running node shows the most severe failure flag
+// among its peers.
 function laneStatus(state, node) {
   const nodeState = state.nodes[node];
   if (!nodeState.up) return { is: "gone", text: downLabel(nodeState.how) };
@@ -145,8 +145,8 @@ function laneStatus(state, node) {
   return { is: worst, text: `${sign} ${of(worst).map(nameOf).join(" ")}`.trim() };
 }
 
-// Returns true if an event can affect availability. Events that only change a node's view of its
-// peers do not affect it.
+// Returns true if an event can affect availability. Changes to a node's view of its peers are
+// ignored.
 function changesService({ is, node, about, from, to }) {
   if (is === "slots") return node === from || node === to;
   return ["up", "down", "state"].includes(is) || (["role", "epoch"].includes(is) && node === about);
@@ -174,7 +174,7 @@ const { STEPS, LANES, SERVICE } = (() => {
       const is = service(state, column);
       note(services[at], state, { is: is ?? "none", text: is ?? "" });
     });
-  // Returns true if some shard was unavailable after `from` and all shards are available now.
+  // Returns true if all shards have recovered from an outage that ended at or after `from`.
   const isServedAgain = (from) =>
     services.every((history) => !isOutage(history.at(-1).is)) &&
     services.some((history) => history.some(({ is }, at) => isOutage(is) && history[at + 1].at >= from));
@@ -203,10 +203,11 @@ const { STEPS, LANES, SERVICE } = (() => {
   return { STEPS: steps, LANES: lanes, SERVICE: services };
 })();
 
-// Returns the index of the last step that is complete after `count` events, or -1 if there is none.
+// Returns the index of the last step completed within the first `count` events, or -1 if there is
+// none.
 const stepAt = (count) => firstWhere(STEPS, (step) => step.end > count) - 1;
 
-// The milestone label for each way in which a process can stop or start.
+// The milestone labels for process start and stop events.
 const PROCESS_LABELS = {
   "killed": "kill",
   "crashed": "crash",
@@ -263,7 +264,7 @@ const MILESTONES = (() => {
         return milestone(step, index, "writes lost");
     }
   });
-  // Clients can remain unable to write for a while after the masters have recovered.
+  // Clients may still be unable to write for a while after the masters have recovered.
   const waits = [
     ...STEPS.filter(({ is }) => is === "writable").map(({ at, events: [{ from }] }) => ({ from, to: at })),
     ...OUTAGES.filter(({ isOver }) => !isOver).map(({ from }) => ({ from, to: Infinity })),

@@ -6,8 +6,7 @@ const rem = () => parseFloat(getComputedStyle(document.documentElement).fontSize
 const positionAt = ({ at, count }) => positionOfCount(INDEX, at, count);
 const pointAt = (at) => ({ at, count: countAt(at) });
 
-// One lane per workload. Each lane shows the workload's outages and the periods in which it had
-// writes acknowledged that were later lost.
+// One lane per workload, showing its outages and its lost writes.
 const WORKLOAD_LANES = RUN.workloads.map(({ name, outages, lost }) => {
   const change = (at, is) => ({ ...pointAt(Math.max(at, RUN.zero)), is, text: is === "served" ? "" : "outage" });
   const changes = outages.flatMap(([from, to]) => [change(from, "no reply"), change(to, "served")]);
@@ -92,14 +91,14 @@ function bars(history, top, height, { withText = true, size } = {}) {
 // The shapes that mark lost writes.
 let lostShapes = [];
 
-// Finds the event that caused a batch of writes to be lost. The batch is not marked as lost until
+// Finds the event that caused a batch of writes to be lost. The batch is only shown as lost once
 // playback reaches that event.
 const lossOf = (last, writes) => {
   const losses = EVENTS.filter(({ is, at }) => is === "lost" && at >= last);
   return losses.find((event) => event.writes === writes) ?? losses[0];
 };
 
-// Marks the periods in which a workload's lost writes were acknowledged.
+// Highlights the periods whose acknowledged writes were later lost.
 function drawLost({ lost }, top, height) {
   return lost.flatMap(([first, last, writes]) => {
     const [from, to] = [first, last].map((at) => across(positionAt(pointAt(Math.max(at, RUN.zero)))));
@@ -137,7 +136,7 @@ function drawLanes() {
   });
 }
 
-// The failure reports that were part of a quorum.
+// The failure reports that counted towards a quorum.
 const COUNTED = (() => {
   const latest = new Map();
   const counted = new Set();
@@ -155,7 +154,7 @@ function messagesOf(event) {
   const lost = (event.missed ?? []).map((to) => ({ from: node, to, isLost: true }));
   switch (event.is) {
     case "reported":
-      // In a larger cluster, draw only the reports that were part of a quorum to avoid clutter.
+      // To avoid clutter in larger clusters, only draw the reports that counted towards a quorum.
       return CLUSTER.length <= SUSPECTS_MAX || COUNTED.has(event) ? [{ from: by, to: node }] : [];
     case "unheard":
       return [{ from: by, to: node, isLost: true }];
@@ -201,9 +200,8 @@ function drawMessageArrow({ is, at, sent }, { from, to, isLost }) {
 // The maximum number of rows for milestone labels.
 const ROWS_MAX = IS_SIDE_BY_SIDE ? 2 : 3;
 
-// Assigns milestone labels to rows, which are numbered from the bottom. A line runs down from each
-// label, so if two labels overlap, the earlier label is placed on top. Labels that do not fit are
-// dropped.
+// Assigns milestone labels to rows, numbered from the bottom. If two labels overlap, the earlier
+// one goes on top so that the other's line does not cross it. Labels that do not fit are dropped.
 function stackNames(milestones, size) {
   const { unit } = layout;
   const end = across(1);
@@ -211,7 +209,7 @@ function stackNames(milestones, size) {
   let isComplete = true;
   const widthOf = ({ text }) => text.length * 0.56 * size * unit + 8;
   const placed = milestones.map((milestone) => ({ ...milestone, x: across(positionAt(milestone)) }));
-  // Skip a label if it is identical to the label right next to it.
+  // Skip labels that duplicate an adjacent one.
   const isDistinct = (milestone, at) =>
     milestone.text !== placed[at - 1]?.text || milestone.x - placed[at - 1].x > widthOf(milestone);
   for (const milestone of placed.filter(isDistinct).toReversed()) {
@@ -258,7 +256,7 @@ function drawMilestones(shown) {
       "text-anchor": "middle",
       "class": "pause",
     };
-    // Name the phase only if no hidden milestone falls inside this interval.
+    // Only label the phase if the interval contains no hidden milestones.
     const isNext = !MILESTONES.some(({ at }) => at > before.at && at < milestone.at);
     const phase = isNext && { "first PFAIL": "waiting", "marked FAIL": "gossip" }[milestone.text];
     const inWords = phase ? label(`${time} ${phase}`, middle) : [];

@@ -18,7 +18,7 @@ function firstWhere(items, predicate) {
 
 const isPresentation = () => document.body.classList.contains("presentation");
 
-// Returns the display text for the reason why a node is down.
+// Returns a label that says why a node is down.
 const downLabel = (how) => ({ "without power": "powered off", "ended by an error": "fatal error" })[how] ?? how;
 
 const unique = (items) => [...new Set(items)];

@@ -2,7 +2,7 @@
 
 const PORT = /\d+$/;
 
-// The menu actions for a running node, and the step that each one generates.
+// The menu actions for a running node. Each one generates a scenario step.
 const ACTIONS = {
   "Kill": ({ name }) => `kill ${name}`,
   "Restart": ({ name }) => `restart ${name}`,
@@ -56,7 +56,8 @@ function enqueue(action) {
   return done;
 }
 
-// Adds a step at the current time. An impossible step, such as killing a dead node, is undone.
+// Adds a step at the current time. The step is rolled back if it is invalid, such as killing a dead
+// node.
 const act = (step) => enqueue(() => actNow(step));
 
 async function actNow(step) {
@@ -77,7 +78,7 @@ async function actNow(step) {
   return isDone;
 }
 
-// Points the terminal at a node.
+// Selects the node that the terminal sends commands to.
 const choose = (name) => ($("port").value = name);
 
 function drawNodeSelect() {

@@ -1,8 +1,8 @@
 // The client for the WebAssembly engine, which handles JSON requests. The engine runs in a worker
 // to keep the page responsive, and falls back to the main thread if workers are unavailable.
 
-// The request timeout. Simulating a 200-node cluster takes a few seconds, and several times longer
-// on a slow machine.
+// The request timeout. Simulating a 200-node cluster takes a few seconds, but can take several
+// times longer on a slow machine.
 const TIMEOUT_MS = 30_000;
 // The delay before the busy indicator appears.
 const BUSY_DELAY_MS = 1_500;

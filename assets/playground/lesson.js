@@ -55,7 +55,7 @@ async function openLesson(name) {
     section("Make a prediction", ...question(lesson.predict, predicted)),
   );
   showTask();
-  // The question is posed one minute before the end of the script.
+  // The question refers to the moment one minute before the end of the script.
   seek(runResult.ended - 60_000_000);
 }
 

@@ -3,8 +3,7 @@
 let ENGINE;
 
 // `run` executes the scenario and displays the result. If the scenario is invalid, the previous
-// result stays visible. This counter is used to discard the reply to a request that has been
-// superseded.
+// result stays visible. This counter is used to discard stale replies.
 let runCount = 0;
 async function run() {
   const number = ++runCount;

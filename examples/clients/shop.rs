@@ -1,4 +1,4 @@
-//! sim serve -- cargo test    (needs the crate redis with its feature `cluster`)
+//! sim serve -- cargo test (requires the `redis` crate with the `cluster` feature)
 
 use std::env;
 

@@ -1,4 +1,4 @@
-// sim serve -- node --test examples/clients/shop.test.mjs    (needs the package redis)
+// sim serve -- node --test examples/clients/shop.test.mjs (requires the `redis` package)
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createClient, createCluster } from "redis";

@@ -187,7 +187,7 @@ fn check_step(
         .then(|| Diagnostic::new(message, step.span.clone(), "expected an earlier time"))
 }
 
-/// Returns the reason why the run missed the goal, or `None` if it reached the goal.
+/// Returns why the run missed the goal, or `None` if it succeeded.
 fn unmet_goal(challenge: &Challenge, plan: &Plan, story: &Story<'_>) -> Option<String> {
     let summary = &story.summary;
     if let Some(failure) = &summary.failure {

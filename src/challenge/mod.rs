@@ -43,7 +43,7 @@ pub struct Challenge {
     pub why: String,
     /// The steps of the shortest known solution.
     pub solution: Vec<String>,
-    /// The time limit, which is the sum of the `wait` steps in the scenario.
+    /// The time limit: the total duration of the scenario's `wait` steps.
     pub lasts: Span,
     /// The scenario that the player starts from, without the `[challenge]` table.
     pub ground: String,

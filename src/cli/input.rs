@@ -1,4 +1,4 @@
-//! Reads the user's files. Every command reads its inputs through this module.
+//! File input. Every command reads its inputs through this module.
 //!
 //! This module enforces two rules. First, reading a file outside the scenario's directory prints a
 //! note, or fails if `--deny-outside-files` is set. Second, every input is recorded so that
@@ -56,7 +56,7 @@ pub(super) fn was_read(path: &Path) -> bool {
     let Ok(file) = Handle::from_path(path) else { return false };
     let is_same = |input: &PathBuf| match is_stdin(input) {
         true => Handle::stdin().is_ok_and(|input| input == file),
-        // Opening a pipe again would block.
+        // Only check regular files, because reopening a pipe would block.
         false => input.is_file() && Handle::from_path(input).is_ok_and(|input| input == file),
     };
     INPUTS.lock().unwrap_or_else(PoisonError::into_inner).iter().any(is_same)

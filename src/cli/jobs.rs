@@ -15,7 +15,7 @@ pub(super) fn pool(args: &JobsArgs) -> CliResult<rayon::ThreadPool> {
     rayon::ThreadPoolBuilder::new().num_threads(count(args).get()).build().map_err(no_threads)
 }
 
-/// Returns the error for threads that cannot be started.
+/// Builds the error for a failure to spawn threads.
 pub(super) fn no_threads(error: impl ToString) -> CliError {
     CliError::usage(error.to_string(), "try `--jobs 1`")
 }

@@ -76,8 +76,7 @@ fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
                 CliError::Usage(message, format!("lessons are numbered from 1 to {count}"))
             })?)
         }
-        // A plain word is more likely to be a mistyped lesson number than the name of a missing
-        // file.
+        // Treat a bare word as a mistyped lesson number rather than a missing file.
         Err(_) if !requested.contains(['.', '/', '@', '-']) && !Path::new(requested).exists() => {
             let message = format!("no lesson `{}`", Visible(requested));
             let hint =
@@ -213,7 +212,7 @@ fn export(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult
     Ok(ExitStatus::Success)
 }
 
-/// Returns the lesson's task as a comment header for the exported scenario.
+/// Formats the lesson's task as a header comment for the exported scenario.
 fn task(found: &OpenLesson, file: &Path) -> String {
     let (argument, file) = (Visible(&found.argument), file.display().to_string());
     let file = if file == "-" { "FILE" } else { &file };

@@ -29,9 +29,8 @@ pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> CliRe
     Ok(plan)
 }
 
-/// Returns the version to simulate for an existing cluster. If the version can be detected from the
-/// CLUSTER NODES output or from redis.conf, a note is printed. Otherwise, the newest Redis version
-/// is used.
+/// Returns the version to simulate for an existing cluster. Detects it from the CLUSTER NODES
+/// output or redis.conf and prints a note. Falls back to the newest Redis version.
 pub(super) fn version_of(nodes: &Path, listing: &[u8], conf: Option<&Path>) -> &'static str {
     let with_name = |path: &Path, origin: Option<Origin>| origin.map(|origin| (name(path), origin));
     let of_listing = with_name(nodes, Origin::of(&String::from_utf8_lossy(listing)));

@@ -45,7 +45,8 @@ const PAGES: &[(&str, &str)] = pages![
 /// Maps additional topic names to a page and a section heading. A heading of `None` selects the
 /// whole page.
 ///
-/// A topic with several entries shows all of them. Released topic names must keep working.
+/// If a topic has several entries, all of them are shown. Never remove a topic name that has been
+/// released.
 const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
     (&["install", "installation"], "start", None),
     (&["whatif", "what-if"], "operators", Some("Predict the effect of a fault")),

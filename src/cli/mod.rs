@@ -1,8 +1,7 @@
 //! The `sim` command line: argument parsing, file and terminal I/O, and exit codes.
 //!
-//! The library crates never touch the host's files or terminal. Only the code for real servers and
-//! real clients (`real` and `live`) uses the host's clock and sockets, and neither can affect a
-//! simulated run.
+//! The library crates do no file or terminal I/O. Only the `real` and `live` modules use the system
+//! clock and sockets, and neither can affect a simulated run.
 
 mod args;
 mod challenge;
@@ -90,8 +89,8 @@ fn parse(args: Vec<OsString>) -> Result<CliArgs, clap::Error> {
     CliArgs::from_arg_matches(&matches)
 }
 
-/// Returns clap's error for the command-line arguments. The error message quotes the arguments, so
-/// they are parsed a second time with control characters escaped.
+/// Returns clap's usage error. Clap echoes the arguments in its message, so we escape their control
+/// characters and parse them again.
 fn usage_error() -> clap::Error {
     let escaped = std::env::args_os().map(|arg| sanitised(&arg.to_string_lossy()).into());
     match parse(escaped.collect()) {

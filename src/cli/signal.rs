@@ -90,8 +90,7 @@ impl Signal {
     /// Exits with an error message after the grace period has expired.
     pub(super) fn give_up(self) -> ! {
         let (seconds, name) = (GRACE_PERIOD.as_secs(), self.name());
-        // Print from a separate thread, because another thread may be blocking stderr and must not
-        // prevent the exit.
+        // Print from a separate thread, so that we still exit if stderr is blocked.
         thread::spawn(move || {
             writeln!(io::stderr(), "error: still busy {seconds} s after {name}; exiting")
         });

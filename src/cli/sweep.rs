@@ -90,15 +90,15 @@ fn is_result(head: &str) -> bool {
 /// Truncates the results so that all remaining sweeps cover the same seeds, and returns those
 /// seeds.
 ///
-/// After an interruption, only the completed sweeps are kept. If no sweep completed, the finished
-/// runs of the first sweep are kept.
+/// After an interruption, incomplete sweeps are dropped. If even the first sweep is incomplete, its
+/// finished runs are kept.
 fn keep_complete(results: &mut Vec<Results>, seeds: Seeds) -> Option<Seeds> {
     let complete = results.iter().take_while(|it| it.runs.len() == seeds.count()).count();
     results.truncate(complete.max(1));
     seeds.first_few(results.first()?.runs.len())
 }
 
-/// The key that is varied, and the value and overrides of each sweep.
+/// The key being varied, with a value and a list of overrides for each sweep.
 struct Comparison {
     key: String,
     cases: Vec<(String, Vec<String>)>,
@@ -139,8 +139,8 @@ fn reject_seed_override(args: &SweepArgs) -> CliResult<()> {
 
 /// Returns the requested measures. The default is every measure that applies to the scenario.
 ///
-/// The list may be empty when comparing scenarios that check invariants. In that case, the
-/// violations are compared instead.
+/// The list may be empty if the scenarios check invariants. The sweep then compares their
+/// violations instead.
 fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
     let requested: Result<Vec<Vec<Measure>>, BadMeasure> =
         args.measure.iter().map(|text| Measure::parse_all(text, plan)).collect();

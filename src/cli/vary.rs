@@ -15,8 +15,8 @@ pub(super) fn varied(vary: &str) -> CliResult<(&str, Vec<&str>)> {
     Ok((key.trim(), values))
 }
 
-/// Returns a label (`-RULE`) and a `cluster.rules` override for each rule of `version`. Each
-/// override disables one rule and keeps the scenario's own rule changes.
+/// Returns one override per rule of `version`, labelled `-RULE`. Each disables that rule and
+/// preserves the scenario's other rule changes.
 pub(super) fn without_each(version: Version) -> CliResult<Vec<(String, String)>> {
     let changes = version
         .changes()

@@ -7,12 +7,12 @@ use sim_store::time::{Span, Time};
 /// How fast virtual time advances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Speed {
-    /// At the speed of the wall clock.
+    /// Real time.
     #[default]
     Real,
     /// As fast as possible.
     Max,
-    /// Only while a client waits for a reply, or during `SIM wait`.
+    /// Time advances only while a client waits for a reply, or during `SIM wait`.
     Step,
 }
 

@@ -228,8 +228,7 @@ impl RealPeers {
         next_token: &mut usize,
     ) -> io::Result<bool> {
         if session.is_in_step() {
-            // A step fast-forwards virtual time, so do not read from real servers until it has
-            // finished.
+            // Defer reads from real servers while a step is fast-forwarding virtual time.
             let is_peer = self.ports.contains_key(&token) || self.connections.contains_key(&token);
             self.unread.extend(is_peer.then_some(token));
             return Ok(is_peer);

@@ -51,7 +51,7 @@ pub enum ServeControl {
     Continue,
     /// Keep serving, but cancel the running step if it is a wait.
     CancelWait,
-    /// Interrupt any step and return.
+    /// Stop serving, even if a step is running.
     Stop,
 }
 
@@ -70,7 +70,7 @@ pub enum ServerError {
     /// Two nodes would listen on the same address.
     #[error("two nodes use port {0}")]
     Shared(u16),
-    /// A virtual node tried to send a real server something that the allowlist forbids.
+    /// A virtual node tried to send a disallowed message to a real server.
     #[error("{0}: {reason}", reason = .0.reason)]
     NotAllowed(#[from] NotAllowed),
     /// A system call failed.
@@ -349,7 +349,8 @@ impl<'a> LiveCluster<'a> {
             let (mut stream, from) = match listener.map(TcpListener::accept) {
                 Some(Ok((stream, from))) => (stream, from.port()),
                 Some(Err(error)) if error.kind() != ErrorKind::WouldBlock => {
-                    // Retry on the next turn. The usual cause is running out of file descriptors.
+                    // Retry on the next event loop iteration. The usual cause is running out of
+                    // file descriptors.
                     self.unaccepted.insert(token);
                     return Ok(());
                 }
@@ -487,8 +488,7 @@ impl<'a> LiveCluster<'a> {
         };
         let limit = wall + LEAD;
         while self.awaited > 0 && self.session.now() < limit {
-            // Events other than replies are counted too. This is harmless, because it only makes
-            // the call return earlier.
+            // This also counts events that are not replies, but at worst the call returns early.
             self.session.advance_until_client_events(self.awaited, limit);
             self.deliver_client_events();
         }

@@ -56,8 +56,7 @@ struct PageWorkload<'a> {
     name: &'a str,
     /// Periods in which writes to some slots failed, as (start, end, recovered).
     outages: Vec<(u64, u64, bool)>,
-    /// One entry for each event that lost writes, as (first acknowledgement, last acknowledgement,
-    /// number of writes).
+    /// The loss events, as (time of first ack, time of last ack, number of lost writes).
     lost: Vec<(u64, u64, u64)>,
 }
 
@@ -77,8 +76,8 @@ impl<'a> PageWorkload<'a> {
     }
 }
 
-/// For each event that lost writes, returns the period in which those writes were acknowledged.
-/// Events without recorded acknowledgement times are skipped.
+/// Returns the time range in which the lost writes were acknowledged, for each loss event. Skips
+/// events that have no acknowledgement times.
 fn lost(summary: &workload::Summary) -> Vec<(u64, u64, u64)> {
     let span = |(number, event): (usize, &workload::Event)| {
         let losses = summary.losses.iter().filter(|loss| loss.event == number);

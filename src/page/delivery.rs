@@ -70,7 +70,8 @@ impl<'a> DeliveryTracker<'a> {
             && self.view.node(by).name().is_some_and(is_new)
     }
 
-    /// Returns the responsive nodes that do not receive this event's message in time.
+    /// Returns the responsive nodes that miss the message sent by this event, or receive it too
+    /// late.
     pub(super) fn missed(&self, turn: &StoryEvent, kind: MessageType) -> Vec<u32> {
         let Some(node) = turn.act.node() else { return Vec::new() };
         let Some(reached) = self.story.deliveries.reached(node, kind, turn.at) else {
@@ -86,8 +87,8 @@ impl<'a> DeliveryTracker<'a> {
         missed.map(|(no, _)| no.0).collect()
     }
 
-    /// Returns which message was blocked, the ping or the pong. Returns `None` if the suspected
-    /// node really is unresponsive.
+    /// Returns whether the ping or the pong was blocked, or `None` if the suspected node really is
+    /// unresponsive.
     pub(super) fn blocked_direction(
         &self,
         turn: &StoryEvent,
@@ -102,7 +103,7 @@ impl<'a> DeliveryTracker<'a> {
         })
     }
 
-    /// Returns the send time of the message that caused the event, if the message was delayed.
+    /// If the event was caused by a delayed message, returns the time that the message was sent.
     pub(super) fn sent_late(&self, turn: &StoryEvent, what: &PageEventKind) -> Option<u64> {
         let is_message = match what {
             PageEventKind::Reported { .. }

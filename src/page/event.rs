@@ -19,8 +19,8 @@ pub(super) struct PageEvent {
     pub(super) what: PageEventKind,
 }
 
-/// The kind of an event. `node` is the node that acts or whose view changes, and `about` is the
-/// peer concerned.
+/// The kind of an event. `node` is the node that acts or observes, and `about` is the peer that the
+/// event refers to.
 #[derive(Serialize)]
 #[serde(tag = "is", rename_all = "kebab-case")]
 pub(super) enum PageEventKind {
@@ -54,15 +54,15 @@ pub(super) enum PageEventKind {
         ways: Vec<(u32, u32)>,
     },
     Heal,
-    /// The node flagged a peer as PFAIL. `silent` is the time of the unanswered ping, and `broken`
-    /// names the blocked direction (`ping` or `pong`).
+    /// The node flagged a peer as PFAIL. `silent` is when the unanswered ping was sent, and
+    /// `broken` is the blocked direction (`ping` or `pong`).
     Suspect {
         node: u32,
         about: u32,
         silent: Option<u64>,
         broken: Option<&'static str>,
     },
-    /// The node has sent a ping that will go unanswered for a noticeably long time.
+    /// The node sent a ping whose reply will be noticeably late or never arrive.
     Silent {
         node: u32,
         about: u32,
@@ -145,8 +145,8 @@ pub(super) enum PageEventKind {
         votes: u32,
         needed: u32,
     },
-    /// A master granted its vote. `missed` contains the candidate if the vote does not arrive in
-    /// time.
+    /// A master granted its vote. If the vote does not arrive in time, the candidate is listed in
+    /// `missed`.
     Vote {
         node: u32,
         to: u32,
@@ -224,9 +224,8 @@ pub(super) enum PageEventKind {
     },
     /// Acknowledged writes were lost.
     ///
-    /// `how` names the cause. The value `deserted` means that the writes exist only on a master
-    /// that has been replaced. `other` is either the node that had the writes or the node that
-    /// replaced `node`.
+    /// `how` is the cause; `deserted` means that only a replaced master still has the writes.
+    /// `other` is the node that had the writes, or the one that replaced `node`.
     Lost {
         node: u32,
         writes: u64,
@@ -236,9 +235,8 @@ pub(super) enum PageEventKind {
 }
 
 impl PageEventKind {
-    /// Returns true if this event should appear on a page that shows only the given nodes. Failure
-    /// detection events from hidden nodes are included if they are about a visible node, so that
-    /// the failure report counts are correct.
+    /// Returns true if the event is relevant to the selected nodes. This includes failure detection
+    /// by a hidden node about a visible one, which keeps the failure report counts correct.
     pub(super) fn is_visible(&self, selected: &ShownNodes) -> bool {
         let has = |node: u32| selected.has(NodeNo(node));
         match *self {

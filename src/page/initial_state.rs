@@ -23,8 +23,7 @@ use sim_store::time::Time;
 pub(super) struct InitialPageState {
     /// Each node's view of itself.
     nodes: Vec<InitialNodeState>,
-    /// Events that apply the remaining state: views that differ from `nodes`, failure flags and
-    /// keys.
+    /// The rest of the initial state, expressed as events: differing views, failure flags and keys.
     otherwise: Vec<PageEventKind>,
 }
 
@@ -99,8 +98,8 @@ pub(super) fn master(story: &Story<'_>, role: NodeRole) -> Option<u32> {
     }
 }
 
-/// Returns the failure flags and failure reports that `node` has for the peer `of`. Also returns
-/// any differences between how `node` sees the peer and how the peer sees itself.
+/// Returns events that describe how `node` sees the peer `of`: its failure flags, its failure
+/// reports, and anything that differs from the peer's own view.
 fn view_differences(
     story: &Story<'_>,
     view: &View,
@@ -146,7 +145,7 @@ fn view_differences(
     differences
 }
 
-/// Returns the slots whose owner in this node's view differs from the `agreed` map.
+/// Returns the slots for which this node disagrees with `agreed` about the owner.
 fn other_owners(
     story: &Story<'_>,
     agreed: &Owners<NodeIx>,

@@ -6,8 +6,8 @@ use sim_engine::workload::Cause;
 use sim_runner::story::Story;
 use sim_store::time::Time;
 
-/// The time, in microseconds, that a node may take to finish a promotion or startup. Lost writes
-/// are shown after the node's last change in this window.
+/// How long a promotion or startup may take, in microseconds. Lost writes are shown after the
+/// node's last change in this window.
 const SETTLED: u64 = 50_000;
 
 /// Adds one event for each cause of lost writes, summed over all workloads.

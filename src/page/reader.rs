@@ -226,8 +226,8 @@ fn between_nodes(ways: &[(Site, Site)]) -> Vec<(u32, u32)> {
     ways.iter().filter_map(way).collect()
 }
 
-/// Returns the reason why a master refused to vote. The text is worded to follow a sentence such as
-/// "7001 refuses to vote for 7003".
+/// Describes why a master denied its vote, as a clause to append to "7001 refuses to vote for
+/// 7003".
 fn denial(why: Denial) -> &'static str {
     match why {
         Denial::OldRequest(_) => "the request is for an old epoch",

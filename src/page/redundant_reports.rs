@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::page::event::{PageEvent, PageEventKind};
 
-/// Maps each (observer, failed node) pair to the reporters whose reports were suppressed. The
-/// reports are emitted if the FAIL flag is cleared, because they then count again.
+/// The senders of suppressed failure reports, keyed by (observer, failed node). If the FAIL flag is
+/// cleared, the reports count again and are emitted.
 #[derive(Debug, Default)]
 pub(super) struct RedundantReports(BTreeMap<(u32, u32), BTreeSet<u32>>);
 

@@ -1,7 +1,7 @@
 //! Merges slot ownership changes to avoid flooding the page with events.
 //!
-//! Resharding moves slots one at a time, and a single message about scattered slots produces one
-//! change per range.
+//! Without merging, resharding would emit one event per slot, and a message about scattered slots
+//! would emit one per range.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(super) struct PageEvents {
 struct OpenEvent {
     since: u64,
     until: u64,
-    /// Indices into the event list. If there is more than one, the events have the same timestamp.
+    /// Indices into the event list. All of these events have the same timestamp.
     events: Vec<usize>,
 }
 
@@ -44,8 +44,8 @@ impl PageEvents {
         self.events.push(event);
     }
 
-    /// Stops merging new changes into this node's earlier slot events. This keeps the slot changes
-    /// in order with the node's next event.
+    /// Ends merging for this node, so that later slot changes are not moved ahead of its next
+    /// event.
     pub(super) fn flush_node(&mut self, node: NodeNo) {
         self.open.remove(&node.0);
     }

@@ -5,7 +5,7 @@ use crate::page::selection::ShownNodes;
 use sim_runner::story::Story;
 use sim_store::time::Time;
 
-/// Adds an event for the start and the end of each wait for a ping reply.
+/// Adds a start event and an end event for each unanswered ping.
 pub(super) fn add(
     story: &Story<'_>,
     zero: Time,

@@ -12,8 +12,8 @@ use sim_store::time::Span;
 /// How long the script keeps running after the last action, so that its effects can be observed.
 const AFTERMATH: Span = Span::secs(60);
 
-/// Inserts a step `at` microseconds into the script, and extends the script if necessary. Any
-/// further lines of `step` are input to its redis-cli session.
+/// Inserts a step `at` microseconds into the script, extending the script if necessary. If `step`
+/// has several lines, the extra lines are passed to redis-cli as input.
 pub(super) fn act(text: &str, at: u64, step: &str, lasts: u64) -> Result<String, PageErrors> {
     let mut document = read(text)?;
     // Round up to whole milliseconds so that the step runs after everything the user has already

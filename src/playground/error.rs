@@ -1,4 +1,4 @@
-//! Errors in the form that the playground needs to display and underline them.
+//! Error types that the playground can display and underline in the editor.
 
 use serde::Serialize;
 

@@ -17,7 +17,7 @@ use sim_scenario::load;
 use sim_store::id::Ids;
 use sim_store::time::{EventId, Span, Time};
 
-/// The length of virtual time covered by one reply.
+/// How much virtual time one reply covers.
 const PERIOD: Span = Span::secs(10);
 
 /// A delivered packet as (delivery time, receiver, sender, send time).

@@ -58,8 +58,7 @@ enum PageRequest {
     Challenge { link: String },
     /// Checks whether a scenario solves a challenge.
     Attempt { challenge: String, text: String },
-    /// Updates one of a lesson's statistics with `runs` more seeds. `values` holds the results so
-    /// far.
+    /// Runs `runs` more seeds and updates a lesson statistic. `values` holds the results so far.
     Figure { lesson: String, number: JsInteger, runs: JsInteger, values: Vec<Option<u64>> },
 }
 

@@ -72,7 +72,7 @@ struct Terminals {
     foreground: Option<usize>,
     background: Option<usize>,
     beside: Vec<usize>,
-    /// The job that printed most recently. Typed input is echoed to this job.
+    /// The job that printed most recently. Typed input is appended to its output.
     last: Option<Job>,
 }
 

@@ -26,8 +26,8 @@ fn refusals(text: &str) -> Vec<(usize, String)> {
     refusals.collect()
 }
 
-/// Builds a scenario from pairs of a line and the item that is expected to be rejected on that
-/// line, and checks the rejections. An empty item means that the line must be allowed.
+/// Builds a scenario from `(line, expected rejection)` pairs and checks what is rejected. An empty
+/// string means that the line must be allowed.
 #[track_caller]
 fn assert_lines(lines: &[(&str, &str)]) {
     let text: String = lines.iter().map(|(line, _)| format!("{line}\n")).collect();

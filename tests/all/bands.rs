@@ -11,8 +11,8 @@ use redis_cluster_sim::time::Span;
 /// jitter.
 const SLACK_MS: u64 = 100;
 
-/// The time that it takes to fork, load and schedule a real process. Smaller differences are
-/// ignored, because a relative tolerance is meaningless for such short times.
+/// The time to fork, load and schedule a real process. Differences below this are ignored, because
+/// a relative tolerance is meaningless at that scale.
 pub(crate) const EXEC_MS: u64 = 15;
 
 /// Timings measured on real clusters, in milliseconds.
@@ -106,9 +106,8 @@ pub(crate) fn describe(name: &str, simulated: &Distribution, real: Real) -> Stri
     format!("{name}: {simulated_ms:?} in {}, real {real_ms:?}{runs}", simulated.count())
 }
 
-/// Returns true if the difference from the real percentile can be explained by sampling error. This
-/// is the case if a sample of `runs` simulated values has more than a 0.1% chance (two-sided) of
-/// deviating at least as much.
+/// Returns true if sampling error can explain the difference from the real percentile. This is a
+/// two-sided test at the 0.1% level, for a sample size of `runs`.
 pub(crate) fn is_within_sampling_error(
     simulated: &Distribution,
     percent: usize,

@@ -24,7 +24,7 @@ fn plan(head: &str, steps: &[&str], budget: &str) -> scenario::plan::Plan {
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()))
 }
 
-/// Asserts that the last step, and no earlier one, exceeds a budget of 8 MB.
+/// Asserts that the 8 MB budget is first exceeded in the last step.
 #[track_caller]
 fn assert_last_step_exceeds(head: &str, steps: &[&str]) {
     let plan = plan(head, &[steps, &["wait 1s"]].concat(), "8mb");
@@ -85,7 +85,7 @@ fn a_result_that_contains_itself_twice_is_an_endless_script() {
 
 #[test]
 fn script_budget_counts_data_processed_by_commands() {
-    // The instruction count of this loop alone stays within the work budget.
+    // Counting only Lua instructions, this loop would stay within the work budget.
     let copy = r#"in background: redis-cli -p 7000 eval "for i = 1, 100000 do redis.call('copy', KEYS[1], '{b}2', 'replace') end" 1 {b}"#;
     let steps = [
         "send on 7000 setrange {b} 1000000 x",

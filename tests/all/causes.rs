@@ -81,8 +81,8 @@ impl Records {
         })
     }
 
-    /// Returns true if `event` is the event `to`, or was directly or indirectly caused by it. The
-    /// cause can be indirect because a node may save its config before it broadcasts a decision.
+    /// Returns true if `to` is `event` or one of its ancestors in the causal chain. The chain can
+    /// have several links, because a node may save its config before it broadcasts a decision.
     fn descends_from(&self, mut event: EventId, to: EventId) -> bool {
         while event > to {
             event = self.events[&event].0;

@@ -38,8 +38,8 @@ enum Effect {
 /// Maps each effect to the nodes whose faults are reported as its causes.
 type Effects = BTreeMap<Effect, BTreeSet<u32>>;
 
-/// Returns the effects of injecting only the faults on the nodes in `kept`. The other faults are
-/// skipped without changing the timing.
+/// Injects only the faults that target nodes in `kept`, and returns their effects. Skipping the
+/// other faults does not change the timing.
 fn effects(faults: &[NodeFault], kept: &BTreeSet<u32>) -> Effects {
     let mut steps = String::new();
     for fault in faults {
@@ -108,9 +108,9 @@ fn reported_causes_hold_for_all_schedules() {
     assert!(enough > 150 && needed > 100, "{enough} {needed}");
 }
 
-/// Reruns each schedule with only the faults that were reported as causes, and then with each of
-/// those faults removed in turn. Returns the number of sufficiency checks and the number of
-/// necessity checks.
+/// Checks that the reported causes are sufficient by rerunning each schedule with only those
+/// faults. Checks that they are necessary by removing them one at a time. Returns the number of
+/// checks of each kind.
 fn check_causes(schedules: impl Iterator<Item = Vec<NodeFault>>) -> (usize, usize) {
     let (mut sufficient, mut necessary) = (0, 0);
     for faults in schedules {

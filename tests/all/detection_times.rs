@@ -24,13 +24,12 @@ const MEASURES: [(&str, &str); 10] = [
     ("cleared-last", "restart -> cleared last"),
 ];
 
-/// The ranges of delays between FAIL and the restart. Each entry has the name used in the CSV file,
-/// the minimum delay and the maximum delay. A delay of `(n, ms)` means `n / 10` node timeouts plus
-/// `ms` milliseconds.
+/// The delays between FAIL and the restart, as (CSV name, minimum, maximum). A delay of `(n, ms)`
+/// means `n / 10` node timeouts plus `ms` milliseconds.
 ///
 /// The delays of the late restarts were not recorded, so they are inferred from how long the node
-/// stayed in FAIL. The maximum time until FAIL is cleared is therefore an input to this test, not
-/// an independent result.
+/// stayed in FAIL. As a result, this test does not independently verify the maximum time to clear
+/// FAIL.
 const RESTARTS: [(&str, Delay, Delay); 3] =
     [("soon", (0, 500), (0, 500)), ("later", (5, 0), (15, 0)), ("late", (25, 500), (25, 1_200))];
 
@@ -70,8 +69,8 @@ fn assert_like_real(timeout: u64) {
         let results = sweep(&crash_and_restart(timeout, from, to), &measures, 0, SEEDS);
         (class, runs as usize, results)
     });
-    // The real measurements combine runs from all three restart delays, so combine the simulated
-    // runs in the same proportions.
+    // The real measurements pool all three restart delays, so pool the simulated runs in the same
+    // proportions.
     let total: usize = sweeps.iter().map(|(_, runs, _)| runs).sum();
     let mut failures = Vec::new();
     let mut compare = |name: &str, simulated: Distribution| {

@@ -73,7 +73,7 @@ const IGNORED: [&str; 12] = [
 
 fn mask_log(log: &Log, names: &BTreeMap<String, String>) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
-    // In a manual failover, the old master's vote races with its demotion, so that vote is ignored.
+    // Ignore the old master's vote in a manual failover, because the vote races with the demotion.
     let mut successor = None;
     for (role, text) in log {
         if IGNORED.iter().any(|start| text.starts_with(start)) {

@@ -9,8 +9,8 @@ use redis_cluster_sim::time::Span;
 /// about 1,000 runs in total.
 const SEEDS: u64 = 167;
 
-/// Builds a scenario that kills a master at a random time. The real clusters were observed through
-/// one of the other masters.
+/// Builds a scenario that kills a master at a random time. The real measurements were taken on a
+/// surviving master.
 fn kill_a_master(node_timeout: u64, victim: u64) -> String {
     // Start all nodes within 300 ms, which is less than the shortest node timeout.
     let cluster = "masters = 3\nreplicas-per-master = 1\nformed = true\nspread = \"300ms\"";

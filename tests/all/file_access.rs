@@ -136,8 +136,8 @@ fn reading_included_files_always_terminates() {
 #[test]
 fn no_command_overwrites_an_input_or_an_unrelated_file() {
     let scenario = "redis-conf = 'redis.conf'\ncluster = { masters = 3, formed = true }\nscript.steps = ['wait 1s']";
-    // This content looks like every kind of file that `sim` writes, so the file is only protected
-    // by the check that inputs are never overwritten.
+    // This content matches every kind of `sim` output, so only the input file check can prevent an
+    // overwrite.
     let conf = "# <title>sim <testsuite median p90 # the end of the session\n";
     let project =
         Project::with(&[("a.toml", scenario), ("redis.conf", conf), ("letter.txt", "Dear Ann")]);

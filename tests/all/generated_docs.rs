@@ -42,7 +42,7 @@ fn generated_blocks_are_current() {
         let (file, page) = (path.display(), page.replace("\r\n", "\n"));
         let mut output = String::new();
         let mut remainder = page.as_str();
-        // A marker counts only at the start of a line, so that a page can mention one.
+        // Only match markers at the start of a line, so that they can be mentioned in prose.
         while let Some((before, block)) = remainder.split_once(&format!("\n{START}")) {
             let parts = block.split_once(" -->\n").and_then(|(name, block)| {
                 block.split_once(END).map(|(current, after)| (name, current, after))
@@ -87,8 +87,8 @@ fn table(header: &str, rows: impl IntoIterator<Item = String>) -> String {
 /// Formats a table row from a name and a description, copying the remaining cells from the current
 /// table.
 ///
-/// The remaining cells are maintained by hand, so the row for a new name must be added manually
-/// before the table can be regenerated.
+/// The remaining cells are maintained by hand. Add a row for any new name before regenerating the
+/// table.
 fn annotated_row(current: &str, name: &str, description: &str) -> String {
     let prefix = format!("| `{name}` | ");
     let (_, annotations) = current
@@ -150,7 +150,7 @@ pub(crate) struct Finding {
     path: String,
     title: String,
     versions: String,
-    /// The modelled versions on which the result of running the scenario does not match `versions`.
+    /// The modelled versions whose actual result contradicts `versions`.
     pub(crate) differs_on: Vec<String>,
     /// The URL of the first upstream report.
     report: Option<String>,

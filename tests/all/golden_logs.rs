@@ -1,8 +1,8 @@
 //! Compares the logs of simulated nodes with the logs of real ones.
 //!
-//! `tests/data/golden` holds the logs of two sessions with unmodified Redis 6.2.3, one with AOF and
-//! one without, and a scenario that repeats the session. Each node must log the same lines in the
-//! same order, after [`normalise`] has masked the parts that vary between runs.
+//! `tests/data/golden` holds the logs of two sessions on unmodified Redis 6.2.3, with and without
+//! AOF. It also holds a scenario that reproduces them. Each simulated node must log the same lines
+//! in the same order. [`normalise`] masks the parts that vary between runs.
 //!
 //! The [`versions`] module covers later versions of Redis and Valkey.
 
@@ -55,8 +55,7 @@ fn normalise(logs: &Logs) -> Logs {
     logs.iter().map(|(node, lines)| (*node, normal(lines))).collect()
 }
 
-/// Returns the random ID of each node, taken from its "I'm ..." log line, paired with the node's
-/// name.
+/// Returns an (ID, name) pair for each node. The ID is parsed from the node's "I'm ..." log line.
 fn names(logs: &Logs) -> Vec<(String, &'static str)> {
     let id = |lines: &Vec<String>| {
         let line = lines.iter().find(|line| line.contains(", I'm ")).unwrap();
@@ -67,8 +66,8 @@ fn names(logs: &Logs) -> Vec<(String, &'static str)> {
 
 /// Removes the crash report, because a simulated process has no registers or memory to dump.
 ///
-/// The report's last line has no trailing newline, so the first log line of the next process is
-/// appended to it. That log line marks the end of the report.
+/// The report has no trailing newline, so the restarted server's first log line is joined to the
+/// report's last line. We use that log line to find the end of the report.
 fn without_crash_report(lines: &[String]) -> Vec<String> {
     let mut kept = Vec::new();
     let mut in_report = false;

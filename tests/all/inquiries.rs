@@ -339,9 +339,8 @@ fn record_run(plan: &Plan) -> RecordLog {
     log
 }
 
-/// Asserts that removing read-only checks from a scenario does not change the run. The scenario is
-/// run without any checks, then without the even-numbered checks, and then without the odd-numbered
-/// checks. Expectations on commands with side effects are always kept.
+/// Asserts that read-only checks do not affect the run. Reruns the scenario with all checks
+/// removed, then the even ones, then the odd ones. Checks with side effects are never removed.
 fn assert_checks_have_no_effect(name: &str) {
     let plan = common::load(name, &[]);
     let whole = record_run(&plan);
@@ -395,8 +394,8 @@ fn expectations_do_not_affect_any_scenario() {
     scenarios().iter().for_each(|name| assert_checks_have_no_effect(name));
 }
 
-/// While a node is loading its dataset, the audit cannot know which keys the node will have, so
-/// writes count as unknown rather than lost.
+/// The audit cannot see a node's keys while the node is loading its dataset, so those writes count
+/// as unknown rather than lost.
 #[test]
 fn audit_during_loading_reports_no_lost_writes() {
     let text = r#"

@@ -134,9 +134,9 @@ fn fix_repairs_a_reshard_aborted_at_any_request() {
         }
         assert!(text.contains(&format!("aborted after request {count}: ")), "{text}");
     }
-    // `fix` only prompts if the slot has no owner. This happens when the source has received
-    // `SETSLOT NODE` but the target has not. The target is either the next or the last node to
-    // receive the command.
+    // `fix` only prompts if the slot has no owner, which happens when `SETSLOT NODE` has reached
+    // the source but not the target. Depending on the node order, the target gets the command
+    // either next or last.
     assert!(prompted == [15] || prompted == [15, 16], "{prompted:?}");
 }
 
@@ -326,7 +326,7 @@ fn json_records_mark_aborted_and_background_commands() {
     let [aborted] = of("aborted")[..] else { panic!("{text}") };
     assert_eq!(aborted["requests"], 2);
     assert_eq!(aborted["last"], "127.0.0.1:21701 <- CLUSTER NODES");
-    // The last command counts as a background command even though it exits before the next step.
+    // The last command exits before the next step, but still counts as a background command.
     let exits: Vec<_> = of("exited").iter().map(|exit| exit["background"].clone()).collect();
     assert_eq!(exits, [serde_json::Value::Null, true.into(), true.into()]);
     let commands: Vec<_> = of("command").iter().map(|command| command["text"].clone()).collect();

@@ -77,8 +77,8 @@ fn cluster(masters: u32, node_timeout: u32, more: &str, steps: &[&str]) -> Repor
     ))
 }
 
-/// Fails over two of five masters and then kills a third master. If `is_cut` is true, the killed
-/// master's replica receives no packets from the two new masters.
+/// Fails over two of five masters, then kills a third. If `is_cut` is true, the dead master's
+/// replica cannot hear from the two new masters.
 fn election_after_two_failovers(is_cut: bool) -> Report {
     let cut = if is_cut { "cut 7005 7006 -> 7009 for 12s" } else { "wait 1ms" };
     let steps = [cut, "send on 7005 7006 cluster failover", "wait 1s", "kill 7004", "wait 10s"];
@@ -156,7 +156,7 @@ fn transient_replication_cycle_is_detected() {
 #[test]
 fn permanent_one_way_cut_does_not_exempt_liveness_checks() {
     let masters = Invariant::ShardsGetNewMasters;
-    // The replica of the dead master is denied all votes, while an unrelated path stays cut.
+    // The dead master's replica gets no votes. An unrelated link stays cut throughout.
     let steps = [
         "cut 7005 -> 7004",
         "wait 1m",

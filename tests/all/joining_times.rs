@@ -61,7 +61,7 @@ fn join_time_matches_real_for_30_nodes_with_15s_timeout() {
     assert_like_real(30, 15_000, 200, &real);
 }
 
-/// The real time comes from one cluster on an idle machine. Twelve more runs on two busy CPUs took
+/// The reference time was measured once, on an idle machine. Twelve more runs on two busy CPUs took
 /// either 12 to 15 s or 20 to 23 s.
 #[test]
 #[ignore = "large clusters; use a release build"]

@@ -1,5 +1,5 @@
-//! Tests that each bundled lesson passes with any seed, that its goal is reachable but not met by
-//! default, and that its figures can be measured.
+//! Tests the bundled lessons. Each must pass with any seed and have measurable statistics. Its goal
+//! must be reachable, but not met from the start.
 
 use redis_cluster_sim::lesson::{GoalResult, judge, prepare_figure, starting_scenario};
 use redis_cluster_sim::rng::Seed;

@@ -87,7 +87,7 @@ fn scenario_with(table: &str, key: &str, value: &str) -> String {
     text
 }
 
-/// Asserts that `value` is either accepted, or rejected with a short error that has a location.
+/// Asserts that loading `value` either succeeds or gives a short error with a source location.
 #[track_caller]
 fn assert_accepted_or_short_error(table: &str, key: &str, value: &str) {
     const SHORT: usize = 6_000;

@@ -207,7 +207,7 @@ fn truncated_listing_is_rejected() {
     let whole = NODES.trim_end();
     for end in 0..whole.len() {
         let (left, lost) = whole.split_at(end);
-        // Truncation is undetectable if it only removes whole replica lines from the end.
+        // Truncation cannot be detected if the only missing lines are whole replica lines.
         let at_end_of_line = left.ends_with('\n') || lost.starts_with('\n');
         let only_replicas = lost.trim().lines().all(|line| line.contains(" slave "));
         assert_eq!(read(left).is_ok(), at_end_of_line && only_replicas, "{left}");

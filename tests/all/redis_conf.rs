@@ -85,8 +85,8 @@ fn newer_values_of_irrelevant_directives_are_accepted() {
 
 #[test]
 fn save_directives_accumulate() {
-    // The expected values are the CONFIG GET replies of 6.2.14, except for the last case, whose
-    // syntax only later versions accept.
+    // The expected values come from CONFIG GET on 6.2.14. The exception is the last case, which
+    // uses newer syntax.
     for (conf, points) in [
         ("save 900 1\nsave 300 10\n", "900 1 300 10"),
         ("save 900 1\nsave \"\"\nsave 60 1\n", "60 1"),

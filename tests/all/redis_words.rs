@@ -59,8 +59,8 @@ fn case(name: &str) -> Plan {
     common::load(&format!("tests/data/first_use/{name}.toml"), &[])
 }
 
-/// Asserts that each of the alternative wordings, which are separated by `;`, parses to the same
-/// step as the canonical wording.
+/// Asserts that each synonym parses to the same step as the canonical form. Synonyms are separated
+/// by `;`.
 fn assert_synonyms(verb: &str, table: &[(&str, &str)]) {
     for (canonical, wordings) in table {
         let parse = |words: &str| {
@@ -336,8 +336,8 @@ fn questions_and_control_port_accept_synonyms() {
     );
     assert_eq!(question("cluster_state:ok"), question("cluster ok"));
 
-    // The inferred `formed = true` must persist across the steps of a session and be saved in its
-    // recording.
+    // `formed = true` is inferred here. It must stay in effect for the whole session and appear in
+    // the recording.
     let unformed = text("[cluster]\nmasters = 3\n", &["cluster info"]);
     let file = scenario::parse("a.toml", unformed.as_bytes(), &[]).unwrap();
     let reload = |text: &str| scenario::load("a.toml", text.as_bytes(), &[]);
@@ -549,7 +549,7 @@ fn the_help_for_steps_opens_with_a_complete_scenario() {
     );
 }
 
-/// Returns the label of the error that ends the run.
+/// Runs steps that are expected to fail, and returns the error's label.
 #[track_caller]
 fn found(steps: &[&str]) -> String {
     run(&plan(steps)).1.failure.expect("the run fails").label

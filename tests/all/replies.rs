@@ -159,7 +159,7 @@ impl ReplyHarness {
     }
 }
 
-/// Returns the link ID of the server's end of a client connection.
+/// Returns the server-side link ID of a client connection.
 fn client(name: u32) -> LinkId {
     LinkId(2 * name + 1)
 }
@@ -265,8 +265,8 @@ fn mask(line: &str) -> String {
     masked.trim_end_matches('\n').to_owned()
 }
 
-/// Replays a recording against a simulated node and returns it with that node's replies
-/// substituted.
+/// Replays a recording against a simulated node. Returns the recording with the simulated replies
+/// in place of the real ones.
 fn replay(recording: &str, version: Version, frames: bool) -> String {
     let mode = if recording.contains("#! plain") { Mode::Standalone } else { Mode::Cluster };
     let mut lab = ReplyHarness::new(mode, version, frames);
@@ -339,8 +339,8 @@ fn differences(expected: &str, actual: &str) -> Vec<String> {
         .collect()
 }
 
-/// Returns true if the replies match. A leading `~` marks an expected line that contains the reply
-/// from Redis 6.2.3.
+/// Returns true if the replies match. Expected lines that start with `~` hold the reply from Redis
+/// 6.2.3.
 fn same(expected: &[String], actual: &[String]) -> bool {
     let expected = expected.iter().map(|line| line.strip_prefix("~ ").unwrap_or(line));
     expected.eq(actual)

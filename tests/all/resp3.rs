@@ -1,6 +1,6 @@
 //! RESP3 types and out-of-band messages, as `sim serve` and redis-cli deliver them.
 //!
-//! The types of individual commands are compared with recordings in `replies`.
+//! The `replies` module checks each command's reply type against recordings.
 
 use std::io::Write as _;
 use std::net::Shutdown;
@@ -41,8 +41,8 @@ fn slot_migration_pushes_sunsubscribe() {
     assert_eq!(push, ">3\r\n$12\r\nsunsubscribe\r\n$1\r\na\r\n:0\r\n");
 }
 
-/// The server closes a half-closed connection only once every command has completed, no matter how
-/// many frames each command produced.
+/// The server keeps a half-closed connection open until every command has completed. Extra push
+/// frames must not make it close early.
 #[test]
 fn pushes_do_not_count_as_replies() {
     let served = serve(&["--as", "redis-8.10"]);

@@ -56,9 +56,8 @@ fn every_scenario_passes_with_any_seed() {
     }
 }
 
-/// A preformed cluster must start with the same current epoch as after
-/// `redis-cli --cluster create`, or with the epoch given in its listing. If the epoch were lower,
-/// TAKEOVER would not bump it.
+/// A preformed cluster must start at the current epoch from its listing, or at the one that
+/// `redis-cli --cluster create` would produce. With a lower epoch, TAKEOVER would not bump it.
 #[test]
 fn a_takeover_gets_a_new_epoch_8_5_1() {
     for name in names("tests/data/takeover") {

@@ -143,7 +143,7 @@ fn scheduler_examples_succeed_only_for_completed_shards() {
     };
     for line in &lines {
         let here = format!("{}:/usr/bin:/bin", dir.display());
-        // A completed shard succeeds even if it has findings.
+        // The job must succeed for a completed shard, even if there are findings.
         for code in [0, 1, 3] {
             let (stdout, _) = assert_exit(&run(line, code, &here), &[0]);
             assert!(stdout.contains("part3"), "each shard needs its own directory: {stdout}");

@@ -147,8 +147,8 @@ fn assert_crash_loses_no_write(version: &str, fault: [&str; 2], seeds: std::ops:
     }
 }
 
-/// The migration states of the source and the target, by their upstream names. `send-stream` is
-/// omitted: at this write rate, the target has already caught up when the source's child process
+/// The migration states of the source and the target, named as in upstream. `send-stream` never
+/// occurs at this write rate, because the target catches up before the source's child process
 /// exits.
 const STATES: [(&str, u16, &[&str]); 4] = [
     (

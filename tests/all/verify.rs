@@ -129,8 +129,8 @@ enum Strictness {
     End,
 }
 
-/// Scenarios whose final state may differ from the simulation. Either slot ownership depends on a
-/// race, or the proxies affect how quickly a partition is detected.
+/// Scenarios that may end in a different state on real servers, because of a slot ownership race or
+/// because the proxies affect partition detection.
 const OTHER_ENDS: [&str; 2] = ["two_reshards_lose_slots", "restarted_master_needs_no_majority"];
 
 /// Returns true if the report has no differences that matter at this strictness.

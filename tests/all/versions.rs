@@ -8,8 +8,8 @@ use redis_cluster_sim::scenario;
 
 use crate::common;
 
-/// A test case for a rule. It consists of the rule, the numbers of masters and replicas per master,
-/// and a script that only passes when the rule is enabled.
+/// A test case for a rule: the rule, `[masters, replicas per master]`, and a script that only
+/// passes when the rule is enabled.
 type Experiment = (Rule, [u32; 2], &'static [&'static str]);
 
 /// Rules that are not listed here are covered by unit tests.
@@ -253,8 +253,7 @@ const EXPERIMENTS: &[Experiment] = &[
     ),
 ];
 
-/// A third node receives a heartbeat from the demoted master before the first heartbeat from the
-/// new master.
+/// Steps in which a third node hears from the demoted master before it hears from the new master.
 const DELAYED_NEW_MASTER: &[&str] = &[
     "cut 7001 -> 7003 and 7003 -> 7001 for 4s",
     "redis-cli -p 7003 cluster failover",
@@ -262,7 +261,7 @@ const DELAYED_NEW_MASTER: &[&str] = &[
     "expect 7001 cluster_slots_assigned 16384",
 ];
 
-/// A replica misses the announcement that its master has been replaced.
+/// Steps in which a replica misses the news that its master has been replaced.
 const MISSED_FAILOVER: &[&str] = &[
     "cut 7001 -> 7002 for 4s",
     "redis-cli -p 7001 cluster failover",
@@ -542,7 +541,7 @@ fn the_manual_lists_all_versions_and_rules() {
     for rule in Rule::ALL {
         let versions = rule.versions_text();
         if rule.versions().is_empty() {
-            // The manual names experimental rules and refers to `sim versions` for the details.
+            // The manual lists experimental rules by name only. `sim versions` has the details.
             assert!(manual.contains(&format!("`{}`", rule.name())), "{}", rule.name());
             let entry = format!("{} ({versions}) {}", rule.name(), rule.description());
             assert!(printed.contains(&entry), "{entry}");

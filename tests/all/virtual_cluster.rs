@@ -216,7 +216,7 @@ impl Cluster {
         value.unwrap_or_else(|| panic!("no `{field}` in {text}")).to_owned()
     }
 
-    /// Returns true if the node is a master with slots in its own view.
+    /// Returns true if the node considers itself a master with slots.
     pub fn serves(&mut self, node: u32) -> bool {
         let reply = self.command(node, "CLUSTER NODES");
         let text = reply.text().unwrap();

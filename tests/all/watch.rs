@@ -70,9 +70,8 @@ fn invalid_arguments_are_rejected() {
     refused(&["@no_such", "--at", "1s"], "no_such");
 }
 
-/// Runs `sim watch` in an 80x24 terminal and returns the output. Each entry of `keys` pairs a text
-/// to wait for with a key to press once that text appears. The output ends with the result of
-/// `stty -a`, which shows the terminal state after exit.
+/// Runs `sim watch` in an 80x24 terminal and returns the output. `keys` holds (text to wait for,
+/// key to press) pairs. The output ends with `stty -a`, which shows the terminal state after exit.
 #[cfg(unix)]
 fn at_a_terminal(keys: &[(&str, &str)]) -> String {
     use redis_cluster_sim::real::group::ProcessGroup;

@@ -334,7 +334,7 @@ fn existing_outage_is_reported_first() {
 fn a_mitigation_that_cannot_be_tested_is_an_error() {
     let mut question = question("kill host 10.0.0.5", 1);
     assert!(answer(&question).untested.is_empty());
-    // The time limit is long enough for the fault, but not for testing a mitigation.
+    // This limit leaves enough time to simulate the fault, but not to test a mitigation.
     question.set = vec!["limit=130s".to_owned()];
     let untested = answer(&question).untested;
     assert!(untested[0].diagnostics[0].message.contains("time limit"), "{untested:?}");

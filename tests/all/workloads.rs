@@ -92,8 +92,8 @@ fn lost_and_extra_writes_are_detected() {
     unmet("'send via 7000 del w:0:0'", &format!("the actual value is {all}"));
     unmet("'send via 7000 decr w:0:0'", "the actual value is 1");
     unmet("'send 3 times via 7000 incr w:0:0'", "the actual value is 3");
-    // Both nodes that hold the key are down but could restart, so its writes are neither kept nor
-    // lost.
+    // Both nodes that hold the key are down but could restart, so its writes count as neither kept
+    // nor lost.
     unmet("'kill 7001 7004'", &format!("`kept` is 0, `acknowledged` is {all}"));
 }
 
@@ -114,7 +114,7 @@ fn failover_on_a_fast_network_loses_no_write() {
 /// Steps that partition a master until it is replaced, and then heal the network.
 const CUT_OFF: &str = "'partition 7000 | rest', 'wait until 7003 info role = master within 20s', \
                        'wait 2s', 'heal', 'wait until 7000 info role = slave within 20s', 'wait 2s'";
-/// Workload settings that place the client on 7000's side of a partition and put all its keys in
+/// Workload settings for a client on the same side of the partition as 7000. All its keys are in
 /// slot 3300, which 7000 owns.
 const BESIDE: &str = "beside = \"7000\"\nprefix = \"{b}\"\ntimeout = \"100ms\"";
 
@@ -143,8 +143,8 @@ fn minority_writes_are_lost_until_clusterdown() {
         assert!(last + Span::millis(30) > stop, "seed {seed}: {last:?}, stopped at {stop:?}");
         assert_eq!(summary.figure(Figure::LostUnseen), 0, "seed {seed}");
 
-        // Every write acknowledged between the partition and CLUSTERDOWN must be lost. To count
-        // these writes, rerun the same seed once up to the partition and once up to CLUSTERDOWN.
+        // Every write acknowledged between the partition and CLUSTERDOWN must be lost. Count these
+        // writes by rerunning the same seed and stopping at each of those two points.
         let acknowledged = |steps: &str| {
             summaries(&cluster(BESIDE, "", steps), seed)[0].figure(Figure::Acknowledged)
         };
@@ -169,8 +169,8 @@ fn acknowledgement_is_attributed_to_the_node_not_the_address() {
     assert_eq!(summary.figure(Figure::Lost), 0, "{summary:?}");
 }
 
-/// A partitioned master is replaced, but its slots are later migrated away from it. The migration
-/// includes acknowledged writes that the new master never received.
+/// A partitioned master is replaced, but still acts as the source of a slot migration. The
+/// migration recovers acknowledged writes that the new master never received.
 #[test]
 fn writes_migrated_from_a_stale_master_are_not_lost() {
     let head = common::three_masters(1_000, "");
@@ -208,8 +208,8 @@ fn checking_clients_detect_lost_writes() {
         let all = summaries(&cluster(&workload, "", &steps), seed);
         let figure = |figure| all[0].figure(figure);
         assert!(figure(Figure::Lost) > 50, "seed {seed}");
-        // The client's count is approximate. A loss is counted twice if the write after the check
-        // fails, and unacknowledged writes that were applied can hide a loss.
+        // The client's count is approximate. It counts a loss twice if the next write fails, and it
+        // can miss a loss if an unacknowledged write was applied.
         let (noticed, lost) = (figure(Figure::NoticedLost), figure(Figure::Lost));
         assert!(noticed.abs_diff(lost) <= lost / 10, "seed {seed}: {noticed} of {lost}");
         assert_eq!(figure(Figure::Reads), figure(Figure::Writes), "seed {seed}");
@@ -234,8 +234,8 @@ fn workload_stops_once_no_command_is_in_flight() {
     }
 }
 
-/// After a failover, each list contains the elements that were replicated, followed by the elements
-/// pushed after the failover. A push that got no reply may have been applied twice or not at all.
+/// After a failover, each list contains the replicated elements, followed by the newly pushed ones.
+/// An unacknowledged push may appear twice or not at all.
 #[test]
 fn list_elements_are_accounted_for_after_failover() {
     let text = common::three_masters(2_000, "")
@@ -272,8 +272,8 @@ fn redis_rb_cluster_gives_up_after_16_attempts() {
         assert_eq!(all[0].unreachable + all[0].unanswered, 8 * moved, "seed {seed}");
         assert_eq!(all[0].redirections, 7 * moved, "seed {seed}");
         assert_eq!(all[0].given_up, 0, "seed {seed}");
-        // Each failed command sleeps four times for 100 ms during its last eight attempts. The
-        // successful commands between two failures take about 40 ms in total.
+        // A failing command backs off four times in its last eight attempts, for 100 ms each. The
+        // successful commands between two failures add about 40 ms.
         let milliseconds = 30_000 / moved;
         assert!((425..475).contains(&milliseconds), "seed {seed}: one in {milliseconds} ms");
     }
@@ -284,7 +284,8 @@ fn redis_rb_cluster_gives_up_after_16_attempts() {
 struct Experiment {
     writes: [u64; 2],
     failovers: u64,
-    /// The losses that the clients detected, which is what the original experiment counted.
+    /// The lost writes that the clients detected. The original experiment counted losses the same
+    /// way.
     lost: u64,
     applied: u64,
 }
@@ -327,8 +328,8 @@ fn assert_within_factor(found: u64, expected: u64, percent: u64, what: &dyn std:
     assert!((low..=high).contains(&found), "{found}, not {low} to {high}: {what:?}");
 }
 
-/// Runs the experiment for `minutes` and asserts that its frequent events occur at roughly the
-/// published rates.
+/// Runs the experiment for `minutes` and checks the rates of the frequent events against the
+/// published ones.
 fn minutes_of_partitions(minutes: u64, seed: u64) -> Experiment {
     let found = Experiment::of(minutes, seed);
     for (found_one, in_a_day) in found.frequent().into_iter().zip(PUBLISHED.frequent()) {

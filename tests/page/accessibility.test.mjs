@@ -33,7 +33,7 @@ for (const [screen, options] of Object.entries(SCREENS)) {
     await card(page, "7000").click();
     assert.deepEqual(await axeViolations(page), []);
     await perform(page, "Kill 7000");
-    // Check the waiting, PFAIL and FAIL states.
+    // Check each phase: unanswered ping, PFAIL and FAIL.
     for (const seconds of ["+1 s", "+1 s", "+5 s"]) {
       await perform(page, seconds);
       assert.deepEqual(await axeViolations(page), []);

@@ -15,8 +15,8 @@ const { SIM } = process.env;
 const directory = mkdtempSync(join(tmpdir(), "sim-truth-"));
 after(() => rmSync(directory, { recursive: true }));
 
-// Each fact has a pattern that matches its caption and the corresponding action in `sim timeline`.
-// If the fact is always logged, it also has a pattern for the log line.
+// For each kind of event, `pattern` matches the caption and `does` is the action in `sim timeline`.
+// `logs` matches the log line, if the event is always logged.
 const FACTS = {
   "is the new master": { pattern: /^(\S+) is the new master of/, does: "wins" },
   "requests votes": { pattern: /^(\S+) requests votes from the masters/, does: "asks", logs: /Starting a failover election for epoch/ },
@@ -74,11 +74,11 @@ function compare(scenario, { steps, logs }, actions) {
     const isIn = (all, { at, node }) => all.some((other) => other.node === node && isNear(at, other));
     const logged = logs.filter(({ text }) => line?.test(text)).map(({ at, node }) => ({ node, from: at, to: at }));
     for (const { at, node } of captions) {
-      // The timeline omits failures of replicas.
+      // The timeline omits replica failures.
       if (does !== "FAIL") assert.ok(isIn(expected, { at, node }), `${scenario}, ${at}: the timeline does not show that ${node} ${fact}`);
       if (line) assert.ok(isIn(logged, { at, node }), `${scenario}, ${at}: the log does not show that ${node} ${fact}`);
     }
-    // A node that receives a FAIL message has not reached the quorum itself.
+    // For FAIL, skip nodes that merely received the broadcast.
     for (const action of expected.filter(({ what }) => does !== "FAIL" || what === "marks-failed"))
       assert.ok(captions.some(({ at, node }) => node === action.node && isNear(at, action)), `${scenario}, ${action.from}: the page does not show that ${action.node} ${fact}`);
     facts += captions.length;

@@ -73,7 +73,7 @@ test("editing the scenario does not change how a challenge is judged", async (t)
   const page = await open(t, `${FILE}#challenge=1.one-kill`);
   const text = await page.locator("#text").inputValue();
   const edits = [
-    // A cluster without replicas, in which killing any node would solve the challenge.
+    // Without replicas, killing any node would solve the challenge.
     text.replace(/replicas-per-master += 1/, "replicas-per-master = 0").replace('"after 1s kill 7004"', '"after 5s kill 7000"'),
     // An unrelated scenario in which the cluster goes down.
     '[cluster]\nmasters = 3\nformed = true\n[script]\nsteps = [\n  "after 5s kill 7000",\n  "wait 90s",\n]',

@@ -68,7 +68,7 @@ async function takeLesson(page, number, { does, printed, pattern, goal }) {
   const task = await page.locator("#lesson .task").textContent();
   for (const action of does) {
     const { type = action, until } = action;
-    // The task must mention every time jump and typed command that the test uses.
+    // The lesson's task must mention every command and time skip that the test uses.
     const named = type.replace(/^\d+> /, "");
     if (/^\+|^[a-z-]+ [^\d]/.test(named)) assert.ok(task.includes(named), `the task of lesson ${number} should mention ${named}`);
     await perform(page, type);

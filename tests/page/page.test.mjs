@@ -249,7 +249,7 @@ steps = ["redis-cli -p 7000 set '<script>window.obeyed=1</script>' 1", "kill 700
   assert.equal(await page.evaluate(() => window.obeyed), undefined);
 });
 
-// Returns the text on the stage that is overlapped by a message arrow.
+// Returns the labels on the stage that a message arrow overlaps.
 const crossed = (page) =>
   page.evaluate(() => {
     const lines = [...document.querySelectorAll(".message .line")].map((line) => line.getBoundingClientRect());

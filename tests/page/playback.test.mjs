@@ -40,7 +40,7 @@ test("a key is shown on its master and as a copy on the replica", async (t) => {
 test("playback slows down during an election but not during a timeout", async (t) => {
   const page = await open(t);
   await perform(page, "Kill 7000");
-  // Returns the virtual time that passes during 1.5 seconds of playback, starting at `from`.
+  // Plays for 1.5 seconds starting at `from`, and returns the elapsed virtual time.
   const passes = async (from) => {
     await page.evaluate((from) => seek(from), from);
     await page.locator("#live").click();

@@ -20,7 +20,7 @@ use redis_cluster_sim::world::{Formation, Setup, World};
 /// The minimum wall-clock time for each measurement.
 const LONG_ENOUGH: Duration = Duration::from_secs(2);
 
-/// The result of measuring a cluster.
+/// The benchmark results for a cluster.
 struct Pace {
     /// Virtual seconds per wall-clock second.
     speed: f64,

@@ -52,13 +52,13 @@ pub enum Input<'a> {
     ReplUp(LinkEnd),
     /// An inbound or outbound replication link failed to connect or was closed by the peer.
     ReplLost(LinkEnd, LinkLoss),
-    /// A prospective replica connected to the client port.
+    /// A replica connected to the client port and has not sent PSYNC yet.
     ReplAccepted(LinkEnd),
     /// A message arrived on a replication link.
     ReplMessage(LinkEnd, ReplMessage),
     /// The child process with this PID has exited ([`Effect::Fork`]).
     ChildExit(u32),
-    /// The dataset transfer with this number has finished ([`Effect::Transfer`]).
+    /// A dataset transfer has finished ([`Effect::Transfer`]). The value is the transfer number.
     TransferDone(u32),
     /// The current loading interval is over and pending events have been served
     /// ([`Effect::LoadFor`]).
@@ -93,7 +93,7 @@ pub struct CallResult {
 pub enum CallError {
     /// The connection was refused.
     Refused,
-    /// The connection attempt timed out, and so did the subsequent write.
+    /// Both the connection attempt and the write that followed it timed out.
     Connect,
     /// A reply timed out.
     Timeout,
@@ -109,11 +109,11 @@ pub enum Effect {
     Listen,
     /// Open a bus link. The result is [`Input::LinkUp`] or [`Input::LinkLost`].
     Connect {
-        /// The connecting side's end of the new link.
+        /// The local end of the new link.
         link: LinkId,
         /// The peer to associate with the link. It is passed back in every [`LinkEnd`].
         peer: PeerIx,
-        /// The address to connect to, using its bus port.
+        /// The node to connect to. The connection goes to its bus port.
         to: Endpoint,
     },
     /// Queue a packet on a bus link.
@@ -123,16 +123,17 @@ pub enum Effect {
     Abandon(LinkId),
     /// Open a replication link. The result is [`Input::ReplUp`] or [`Input::ReplLost`].
     ReplConnect {
-        /// The connecting side's end of the new link.
+        /// The local end of the new link.
         link: LinkId,
-        /// The address to connect to, using its client port.
+        /// The server to connect to. The connection goes to its client port.
         to: Endpoint,
     },
     /// Queue a message on a replication link.
     ReplSend(LinkId, ReplMessage),
     /// Close a replication link.
     ReplClose(LinkId),
-    /// Fork a child process that exits after `runs`, which triggers [`Input::ChildExit`].
+    /// Fork a child process. It exits after the duration `runs`, and the node then receives
+    /// [`Input::ChildExit`].
     Fork {
         pid: u32,
         runs: Span,
@@ -179,7 +180,7 @@ pub enum Effect {
     /// Connect to another server, send commands and block until all replies arrive or a timeout
     /// expires (`MIGRATE`, §11.16). The result is [`Input::CallDone`].
     Call {
-        /// The address to connect to, using its client port.
+        /// The server to connect to. The connection goes to its client port.
         to: Endpoint,
         requests: Vec<Args>,
         /// The timeout for the connection attempt and for each reply.
@@ -187,8 +188,8 @@ pub enum Effect {
     },
     /// Report a decision or a view change to observers.
     Notice(Notice),
-    /// Report that an atomic slot migration has reached a state at which a scenario can inject a
-    /// crash.
+    /// Report the new state of an atomic slot migration, so that a scenario can inject a crash at
+    /// that point.
     Milestone(Milestone),
     Exit(Exit),
 }
@@ -221,14 +222,14 @@ pub struct Outbox {
     pub drawn: GossipScratch,
     /// Scratch space for the peers that the cron has to check.
     pub silent: Vec<PeerIx>,
-    /// The lowest log level that an observer wants. Lines below it are never formatted.
+    /// The lowest log level requested by any observer. Lines below this level are never formatted.
     pub log_level: Option<Level>,
     /// True if an observer wants event notices.
     pub notices: bool,
     /// True if an observer wants view notices.
     pub beliefs: bool,
-    /// The number of view observers attached so far. When it changes, each node publishes its whole
-    /// view again.
+    /// The number of view observers attached so far. Every node republishes its full view when this
+    /// changes.
     pub audience: u32,
     /// True if the current node has emitted a notice since this flag was last cleared.
     pub has_told: bool,
@@ -258,7 +259,7 @@ impl Clone for Outbox {
 }
 
 impl Outbox {
-    /// Allocates a connection and returns the connecting side's end.
+    /// Allocates a connection and returns the initiator's end.
     ///
     /// # Panics
     /// Panics if more than 2^31 connections are open at once.
@@ -286,7 +287,7 @@ impl Outbox {
         }
     }
 
-    /// Builds and emits a view notice, unless no observer has subscribed to view notices.
+    /// Builds and emits a view notice if any observer has subscribed to them.
     #[inline]
     pub fn view_notice(&mut self, view_notice: impl FnOnce() -> Notice) {
         if self.beliefs {

@@ -98,8 +98,8 @@ impl Node {
         self.invalidate_idle_cron(&input);
         let sent_before = ctx.out.effects.len();
         let mut keeps_reading = false;
-        // The most common inputs own no heap data, and calling their destructor costs 1% of run
-        // time.
+        // The most common inputs own no heap data, so skip the destructor. It accounts for 1% of
+        // the run time.
         let input = ManuallyDrop::new(input);
         match *input {
             Input::BootStep => return self.boot_step(ctx),
@@ -142,7 +142,7 @@ impl Node {
         }
     }
 
-    /// Publishes changes in this node's view of the cluster to observers. If `ends_batch` is true,
+    /// Notifies observers of changes in this node's view of the cluster. If `ends_batch` is true,
     /// also ends the current batch of notices.
     #[inline]
     pub(crate) fn publish_view(&mut self, ctx: &mut Ctx<'_>, ends_batch: bool) {
@@ -280,8 +280,8 @@ impl Node {
             || self.process.cron_loops.is_multiple_of(period.as_millis() / tick.as_millis())
     }
 
-    /// Returns true if logging is enabled at `level`, both by `loglevel` and by an observer. Call
-    /// this before building an expensive log line.
+    /// Returns true if `loglevel` allows `level` and an observer wants it. Call this before
+    /// building an expensive log line.
     #[inline]
     pub(crate) fn logs(&self, ctx: &Ctx<'_>, level: Level) -> bool {
         level >= self.config.loglevel && ctx.out.logs(level)

@@ -87,8 +87,8 @@ fn rename(cluster: &mut TreeTable<'_>, alias: &str, canonical: &'static str) -> 
     None
 }
 
-/// Rewrites `nodes = 6` to six empty nodes. This is an error for a formed cluster, where the number
-/// of masters would be ambiguous.
+/// Expands a count such as `nodes = 6` into that many empty nodes. This is an error for a formed
+/// cluster, because the number of masters would be ambiguous.
 fn node_count(cluster: &mut TreeTable<'_>) -> Option<Diagnostic> {
     let count = integer(cluster, "nodes")?;
     let key = cluster.keys().find(|key| key.get_ref() == "nodes")?.clone();

@@ -37,7 +37,7 @@ const NAMES: [(RangeInclusive<char>, &str, &str); 25] = [
     ('\u{ff01}'..='\u{ff5e}', "a fullwidth character", "the ASCII equivalent"),
 ];
 
-/// The replacement for a character that should be deleted.
+/// The suggested replacement for characters that should simply be removed.
 pub(super) const NOTHING: &str = "nothing";
 
 /// Returns true if `c` looks like `-` but is a different character.

@@ -88,8 +88,8 @@ impl Condition {
     /// Builds the condition `NODE joined`, which holds once the node is ready to be used by
     /// `redis-cli --cluster`.
     ///
-    /// The node must report `cluster_state:ok` and have completed the handshake with every running
-    /// node, in both directions. Other new nodes that only know themselves are ignored.
+    /// The node must report `cluster_state:ok`, and its handshake with every running node must be
+    /// complete on both sides. Other new nodes that have no peers yet are ignored.
     pub fn joined(node: NodeNo, roster: &Roster) -> Condition {
         let not = |condition| Condition::Not(Box::new(condition));
         let parts = roster.members().filter(|peer| *peer != node).flat_map(|peer| {

@@ -15,7 +15,7 @@ use crate::visible::sanitised;
 /// The maximum number of errors to display per file. Further errors are only counted.
 const MAX_SHOWN: usize = 20;
 
-/// The prefix that starts the label when a condition fails.
+/// The prefix of the label for a failed condition.
 pub const FOUND: &str = "found: ";
 
 /// An error with a location in the source text.
@@ -38,7 +38,7 @@ pub struct Diagnostic {
 /// The category of a diagnostic, used to suppress follow-on errors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Topic {
-    /// An error that is unrelated to any other.
+    /// A standalone error.
     #[default]
     Own,
     /// A reference to an unknown node. Suppressed if the node definitions themselves are invalid.

@@ -22,7 +22,7 @@ pub fn cluster(name: &str, bytes: &[u8]) -> Result<ListedCluster, Box<Rejected>>
 /// callback receives each file's text together with its offset in the combined source.
 ///
 /// # Errors
-/// Returns the errors from `read`.
+/// Fails if the `read` callback fails.
 pub fn read_all<T>(
     files: &[(String, Vec<u8>)],
     read: impl FnOnce(&[(usize, &str)]) -> Result<T, Vec<ListingError>>,

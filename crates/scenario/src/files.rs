@@ -31,7 +31,7 @@ impl NodeFile {
 /// The file names that are set in each node's configuration.
 #[derive(Debug, Clone, Default)]
 pub struct FileNames {
-    /// Each name is an absolute path if the directory is known.
+    /// The names are absolute paths if the node's directory is known.
     names: Vec<(NodeNo, NodeFile, String)>,
 }
 

@@ -57,8 +57,8 @@ pub(super) struct Imports<'a> {
 struct OutsideFile {
     /// The span of the file's text in the source.
     text: ByteSpan,
-    /// The span of the reference that led to this file. The reference is always in a file inside
-    /// the scenario's directory.
+    /// Where this file was referenced, directly or through includes. The span is always in a file
+    /// inside the scenario's directory.
     named_at: ByteSpan,
 }
 
@@ -91,8 +91,8 @@ impl<'a> Imports<'a> {
         }
         let Some(conf) = &file.redis_conf else { return Vec::new() };
         let value = conf.value.trim();
-        // A space does not prove that the value is inline text, because a file name can also
-        // contain spaces.
+        // File names can contain spaces too, so treat the value as inline text only if it has
+        // several lines or cannot be read as a file.
         let is_text =
             value.contains('\n') || value.contains(' ') && self.files.read(value).is_err();
         match self.text_of(conf, is_text, source) {
@@ -109,7 +109,7 @@ impl<'a> Imports<'a> {
         }
     }
 
-    /// Returns the value itself if it is inline text, and otherwise the contents of the file that it names.
+    /// Returns the text of a setting, which is either given inline or read from a file.
     fn text_of(
         &mut self,
         setting: &Located<String>,
@@ -191,9 +191,9 @@ impl<'a> Imports<'a> {
         self.outside.iter().find(|file| (file.text.start..=file.text.end).contains(&span.start))
     }
 
-    /// Removes the contents of files outside the scenario's directory from the source and the
-    /// errors. All errors in such a file are replaced by a single error, which only gives the line
-    /// number of the first problem.
+    /// Redacts files outside the scenario's directory from the source and the errors. The errors in
+    /// each such file are collapsed into one, which reveals only the line number of the first
+    /// error.
     pub(super) fn redact(&self, source: &mut Source, errors: &mut Vec<Diagnostic>) {
         let mut replacements = Vec::new();
         for file in &self.outside {

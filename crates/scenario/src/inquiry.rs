@@ -89,7 +89,7 @@ pub enum ReplyCheck {
     /// The reply is an integer that satisfies this comparison.
     Number(Comparison, i64),
     Contains(ArgTemplate),
-    /// The number of occurrences of the text in the reply satisfies this comparison.
+    /// Compares the number of times that the text occurs in the reply.
     ContainsTimes(ArgTemplate, Comparison, u64),
     /// The reply matches this glob pattern.
     Matches(ArgTemplate),

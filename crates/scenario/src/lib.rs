@@ -85,7 +85,7 @@ pub fn load_with(
 /// scenario's directory.
 ///
 /// # Errors
-/// Returns all errors in the scenario and its files.
+/// Fails if the scenario or any of its files is invalid. All errors are returned together.
 pub fn load_from(
     name: &str,
     bytes: &[u8],
@@ -100,8 +100,7 @@ pub fn load_from(
 /// [`ScriptBuilder`](plan::ScriptBuilder) to add steps to the result.
 ///
 /// # Errors
-/// Returns all errors in the settings. The errors have no location, because there is no source
-/// text.
+/// Fails if the settings are invalid. The errors have no location, because there is no source text.
 pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
     let no_files: Files<'_> =
         &|_| Err("external files are not available in this context".to_owned());
@@ -112,7 +111,7 @@ pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
 /// Like [`load_from`], but takes the nodes from an existing cluster. The script may be empty.
 ///
 /// # Errors
-/// Returns all errors in the scenario and its files.
+/// Fails if the scenario or any of its files is invalid. All errors are returned together.
 pub fn load_with_cluster(
     name: &str,
     bytes: &[u8],

@@ -59,7 +59,7 @@ pub(super) fn explain_step(line: &Line, error: Diagnostic) -> Diagnostic {
 /// replaced, so that a key can have the same name as a synonym, as in `7000 leader = a`.
 ///
 /// # Errors
-/// Fails if neither form is a valid condition.
+/// Fails if the line is not a valid condition, even after replacing synonyms.
 pub fn parse_condition<T>(
     cursor: &mut Cursor<'_>,
     parse: impl Fn(&mut Cursor<'_>) -> Result<T, Diagnostic>,
@@ -88,7 +88,7 @@ pub fn parse_condition<T>(
 fn separate_operators(mut line: Line) -> Line {
     const SIGNS: [char; 5] = [':', '=', '<', '>', '!'];
     let Ok(words) = line.words() else { return line };
-    // Do not split the value that a reply is compared with.
+    // Do not split the expected value of an assertion.
     let is_test = |word: &Word| ["=", "==", "contains", "matches"].contains(&word.text.as_str());
     let before_test = words.iter().take_while(|word| !is_test(word)).take(6);
     let found = before_test.filter(|word| !word.quoted).find_map(|word| {
@@ -243,7 +243,8 @@ fn is_one_of(word: Option<&Word>, choices: &str) -> bool {
     word.is_some_and(|word| choices.any(|choice| word.text.eq_ignore_ascii_case(choice)))
 }
 
-/// Returns how many of the words an uppercase token consumes, or `None` if it does not match.
+/// Returns the number of words matched by an uppercase token such as `NODES`, or `None` if there is
+/// no match.
 fn length_of(token: &str, words: &[Word]) -> Option<usize> {
     let not = |at: usize| usize::from(is_one_of(words.get(at), "not"));
     match token {

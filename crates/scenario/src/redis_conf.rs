@@ -1,8 +1,8 @@
 //! Imports a real redis.conf, including comments, quoting, repeated directives and includes.
 //!
-//! The file belongs to one node but is applied to all, so node-specific directives (addresses and
-//! file names) are dropped. Directives that are not modelled or belong to other versions are
-//! dropped and listed in a note. A likely misspelling of a known directive is an error.
+//! One node's file is applied to all nodes, so node-specific directives (addresses and file names)
+//! are dropped. Directives that are not modelled or belong to other versions are also dropped, with
+//! a note. Likely misspellings of known directives are errors.
 
 mod include;
 mod others;
@@ -65,7 +65,7 @@ struct ConfReader<'a, 'f> {
     save: Option<usize>,
     /// The ignored directives, in file order.
     not_modelled: Vec<String>,
-    /// The entries of `not_modelled`, for deduplication.
+    /// The same entries as `not_modelled`, as a set for detecting duplicates.
     known: BTreeSet<String>,
     notes: Vec<String>,
     depth: usize,

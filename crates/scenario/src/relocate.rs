@@ -63,8 +63,7 @@ pub fn relocate(
             let start = source.add("the command line", &value.option);
             return start..start + value.option.len();
         }
-        // A value that exists only in the generated text maps to its closest enclosing table in the
-        // original.
+        // If a value is not in the original text, point to the closest enclosing table instead.
         let is_origin = |item: &&TomlItem| copy.path.starts_with(&item.path);
         let rank = |item: &&TomlItem| (item.path.len(), item.is_key == copy.is_key);
         let Some(original) = originals.iter().filter(is_origin).max_by_key(rank) else {

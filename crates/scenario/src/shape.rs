@@ -51,7 +51,7 @@ impl<'a> Shape<'a> {
         }
     }
 
-    /// Checks a value, and returns false if it must be removed.
+    /// Validates a value. Returns false if the caller should remove it.
     fn value(&mut self, value: &mut TreeValue<'_>, schema: &'a Json, key: &str) -> bool {
         let alternatives = self.alternatives(schema);
         let kind = json_type(value.get_ref(), schema);

@@ -1,8 +1,8 @@
 //! Normalises TOML that was pasted from a web page or a word processor.
 //!
-//! Such text has typographic quotes and non-ASCII spaces. Outside strings and comments, [`as_toml`]
-//! replaces them with their ASCII equivalents. Byte offsets are preserved, so spans are valid in
-//! both texts.
+//! Pasted text often contains typographic quotes and non-ASCII spaces. [`as_toml`] replaces them
+//! with ASCII, except in strings and comments. Byte offsets are preserved, so spans are valid in
+//! both versions.
 
 use crate::characters::{DOUBLE_QUOTES, SINGLE_QUOTES, is_invisible};
 
@@ -81,8 +81,8 @@ fn string(text: &str, quote: char) -> usize {
     at
 }
 
-/// Rewrites a string in typographic quotes as a TOML string. Returns 0 on success. Otherwise,
-/// returns the number of bytes that the caller should copy unchanged.
+/// Converts a string in typographic quotes to a TOML string. Returns 0 on success, or the number of
+/// bytes to copy unchanged on failure.
 fn quoted(text: &str, quotes: &[char], typed: &mut String) -> usize {
     let opening = text.chars().next().map_or(0, char::len_utf8);
     let line = text.lines().next().unwrap_or_default();
@@ -103,9 +103,9 @@ fn quoted(text: &str, quotes: &[char], typed: &mut String) -> usize {
     0
 }
 
-/// Chooses an ASCII quote character that can enclose `inner`, preferring the kind (single or
-/// double) that matches `quotes`. The other kind can only be used if `inner` has no backslash,
-/// since only double quotes support escapes.
+/// Chooses the ASCII quote to put around `inner`, preferring the same style (single or double) as
+/// `quotes`. The style cannot change if `inner` contains a backslash, because only double quotes
+/// support escapes.
 pub(super) fn plain_quote(quotes: &[char], inner: &str) -> Option<char> {
     let (like, other) = if quotes == SINGLE_QUOTES { ('\'', '"') } else { ('"', '\'') };
     let fits = |quote: &char| !inner.contains(*quote) && (*quote == like || !inner.contains('\\'));

@@ -3,8 +3,8 @@
 /// Prefixes that change the meaning of a word: `unpause`, `disagree`, `restart`, `pfail`.
 const PREFIXES: [&str; 7] = ["un", "dis", "non", "no", "re", "de", "p"];
 
-/// Returns the candidate closest to `word`, if it is within typo distance and does not have a
-/// different meaning.
+/// Returns the closest candidate that `word` could be a typo of. Similar words with a different
+/// meaning are ignored.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let word = word.to_lowercase();
     // Allow one edit per three letters. Beyond that, it is probably a different word.
@@ -21,15 +21,15 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
     near.sort_by_key(|&(distance, _)| distance);
     let is_numeric = word.starts_with(|c: char| c.is_ascii_digit());
     match near[..] {
-        // If a number is equally close to several candidates, as 7003 is to 7000 and 7001, it is
-        // probably a different port rather than a typo.
+        // Do not guess if a number is equally close to several candidates. For example, given 7000
+        // and 7001, 7003 is probably another port and not a typo.
         [(best, _), (next, _), ..] if is_numeric && best == next => None,
         _ => near.first().map(|&(_, candidate)| candidate),
     }
 }
 
 fn differ_in_meaning(one: &str, other: &str) -> bool {
-    /// Redis terms that are never treated as typos, although they are close to other words.
+    /// Redis terms that look like other words but should never be treated as typos.
     const TERMS: [&str; 12] = [
         "fail", "fail?", "pfail", "ping", "pong", "sent", "send", "set", "get", "slave", "save",
         "reset",

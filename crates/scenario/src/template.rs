@@ -68,9 +68,9 @@ pub fn resolve(
 pub enum TemplatePiece<'t> {
     /// Literal text.
     Plain(&'t str),
-    /// A possible placeholder, with the offset of its `{` and its contents.
+    /// A potential placeholder: the offset of the `{`, and the text inside the braces.
     Pair(usize, &'t str),
-    /// The contents of doubled braces, which expand to a literal pair.
+    /// The text inside doubled braces, which expand to literal single braces.
     Doubled(&'t str),
 }
 
@@ -114,12 +114,12 @@ fn inside<'t>(text: &'t str, opening: &str, closing: &str) -> Option<&'t str> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expanded {
     pub text: String,
-    /// The offsets of opening braces that are literal because they were doubled.
+    /// The offsets of opening braces that were escaped by doubling.
     pub meant: Vec<usize>,
 }
 
-/// Replaces each placeholder for which `value` returns `Some`, and each doubled pair of braces with
-/// a single pair.
+/// Expands placeholders and unescapes doubled braces. A placeholder is left unchanged if `value`
+/// returns `None`.
 pub fn expand(text: &str, mut value: impl FnMut(&str) -> Option<String>) -> Expanded {
     let mut expanded = String::with_capacity(text.len());
     let mut resolved = Vec::new();

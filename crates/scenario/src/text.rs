@@ -7,14 +7,14 @@ use crate::diagnostic::Diagnostic;
 /// point with the same value.
 const WINDOWS_1252: &str = "€\u{81}‚ƒ„…†‡ˆ‰Š‹Œ\u{8d}Ž\u{8f}\u{90}‘’“”•–—˜™š›œ\u{9d}žŸ";
 
-/// Decodes a file, and also returns an error if its encoding is invalid. Lines in the result end
-/// with LF or CRLF.
+/// Decodes a file and returns the text along with any encoding error. Line endings are normalised
+/// to LF or CRLF.
 pub(super) fn decode(bytes: &[u8]) -> (String, Option<Diagnostic>) {
     let (text, error) = match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => (String::new(), Some(utf_32())),
         [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
-        // TOML starts with an ASCII character, so the position of the zero byte gives the byte
+        // TOML starts with an ASCII character, so the position of the zero byte reveals the byte
         // order.
         [first, 0, ..] if *first != 0 => utf_16(bytes, u16::from_le_bytes),
         [0, second, ..] if *second != 0 => utf_16(bytes, u16::from_be_bytes),
@@ -55,8 +55,8 @@ fn utf_32() -> Diagnostic {
     .hint("save the file as UTF-8")
 }
 
-/// Decodes UTF-8. Invalid bytes are decoded as Windows-1252, so that the error shows what the
-/// author probably saw.
+/// Decodes UTF-8. Invalid bytes fall back to Windows-1252, so that the error message shows the
+/// character the author most likely typed.
 fn utf_8(bytes: &[u8]) -> (String, Option<Diagnostic>) {
     let mut text = String::with_capacity(bytes.len());
     let mut error = None;

@@ -36,8 +36,8 @@ pub(super) fn parse(text: &str) -> (TreeTable<'_>, Vec<Diagnostic>) {
     (table.into_inner(), diagnostics)
 }
 
-/// Returns true if the rest of the file can still be parsed reliably after this syntax error. This
-/// is the case for a missing comma or an unquoted value, but not for an unclosed string or bracket.
+/// Returns true if parsing can safely continue after this syntax error. For example, a missing
+/// comma or an unquoted value is recoverable, but an unclosed string or bracket is not.
 pub(super) fn is_recoverable(text: &str, error: &Diagnostic) -> bool {
     let (before, after) = text.split_at_checked(error.span.start).unwrap_or((text, ""));
     let before = before.rsplit('\n').next().unwrap_or_default();
@@ -103,7 +103,7 @@ pub(super) fn parse_override(source: &mut Source, pair: &str) -> Result<KeyOverr
 /// Applies an override to the table.
 ///
 /// # Errors
-/// Fails if the key's path passes through a value that is not a table.
+/// Fails if a parent of the key is not a table.
 pub(super) fn apply_override<'t>(
     table: &mut TreeTable<'t>,
     pair: &'t KeyOverride,
@@ -159,7 +159,7 @@ fn is_table(value: &TreeValue<'_>) -> bool {
     value.get_ref().is_table()
 }
 
-/// Applies overrides to an array of tables, whose entries are selected by name or port, as in
+/// Applies overrides to an array of tables. Entries are selected by name or port, as in
 /// `workload.shop.rate=500` or `node.7000.clock-offset=5ms`.
 fn merge_into_list<'t>(
     list_key: &TreeKey<'t>,
@@ -207,7 +207,7 @@ fn inside_of(key: &TreeKey<'_>, kind: &str) -> Diagnostic {
     Diagnostic::new(message, key.span(), format!("this is {}, not a table", article(kind)))
 }
 
-/// Returns the name of a TOML type, with its article, for error messages.
+/// Describes a TOML type for error messages, such as "a string" or "an array".
 pub(super) fn article(kind: &str) -> &'static str {
     match kind {
         "string" => "a string",

@@ -406,7 +406,7 @@ mod tests {
         assert_eq!(instant("04:44:39.001", START), Ok(Time(4_000)));
         assert_eq!(instant("2021-05-27T04:47:24.165Z", START), Ok(Time(165_168_000)));
         assert_eq!(instant("04:44:38.997", START), Ok(Time::ZERO));
-        // A time of day before the start refers to the next day.
+        // A time of day earlier than the start time rolls over to the next day.
         assert_eq!(instant("04:44:38.996", START), Ok(Time(DAY - 1_000)));
         assert!(instant("2021-05-27T04:44:38.996Z", START).is_err());
         let hint = instant("1s", START).unwrap_err().hint.unwrap();

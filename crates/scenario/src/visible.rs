@@ -1,12 +1,12 @@
 //! Escapes terminal control characters in untrusted text.
 //!
-//! A title, a key or a reply may contain escape sequences. They are printed in redis-cli's notation
-//! (`\x1b`), both on a terminal and in a pipe, so that untrusted text cannot move the cursor or
+//! Titles, keys and replies may contain escape sequences. These are always printed in redis-cli
+//! notation (`\x1b`), even when the output is piped, so untrusted text cannot move the cursor or
 //! change colours.
 
 use std::fmt;
 
-/// Displays a string with its control characters escaped, except for line endings and tabs.
+/// Escapes control characters when displaying a string. Line endings and tabs are left as is.
 #[derive(Debug, Clone, Copy)]
 pub struct Visible<'t>(pub &'t str);
 
@@ -29,7 +29,7 @@ impl fmt::Display for Visible<'_> {
 /// words.
 #[must_use]
 pub fn sanitised(text: &str) -> String {
-    /// No realistic name, path or step has this many characters without a space.
+    /// Longer words are truncated. Real names and paths are much shorter than this.
     const WORD_MAX: usize = 300;
     const SHOWN: usize = 60;
     let words = text.split_inclusive(char::is_whitespace).map(|word| {

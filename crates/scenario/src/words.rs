@@ -33,7 +33,7 @@ impl<'a> Cursor<'a> {
         Cursor { line, words, next: 0, roster, note: None }
     }
 
-    /// Records a note about how the words were interpreted.
+    /// Records a note that tells the user how the line was interpreted.
     pub(crate) fn add_note(&mut self, note: Option<String>) {
         self.note = note.or(self.note.take());
     }
@@ -81,7 +81,7 @@ impl<'a> Cursor<'a> {
     /// Consumes the next word.
     ///
     /// # Errors
-    /// Fails at the end of the line. `expected` describes the missing word.
+    /// Fails if there are no words left. `expected` describes the missing word.
     pub fn take(&mut self, expected: &str) -> Result<&'a Word, Diagnostic> {
         match self.peek() {
             Some(word) => {
@@ -92,7 +92,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Returns the error for a line that ends before `expected`.
+    /// Returns the error for an unexpected end of line. `expected` describes what is missing.
     #[must_use]
     pub fn missing(&self, expected: &str) -> Diagnostic {
         let span = self.line.whole();
@@ -180,7 +180,7 @@ impl<'a> Cursor<'a> {
     /// Checks that all words have been consumed.
     ///
     /// # Errors
-    /// Fails at the first remaining word.
+    /// Fails if there are any words left.
     pub fn finish(&self) -> Result<(), Diagnostic> {
         match self.peek() {
             None => Ok(()),

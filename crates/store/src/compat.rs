@@ -1,4 +1,4 @@
-//! The released names of methods that have been renamed. Nothing in the workspace calls them.
+//! Backward-compatible aliases for renamed methods. Nothing in the workspace calls them.
 
 use wide::i16x8;
 
@@ -18,7 +18,8 @@ use crate::text::file::FileText;
 use crate::text::log::Level;
 use crate::time::{Millis, Time};
 
-/// Defines each `fn old(..) = new;` as a hidden public method that forwards to `new`.
+/// Generates hidden aliases for renamed methods. `fn old(..) = new;` defines a public method `old`
+/// that calls `new`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! renamed_methods {

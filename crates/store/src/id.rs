@@ -90,8 +90,8 @@ impl NodeId {
         NodeId(bytes)
     }
 
-    /// Derives the ID of the shard that this node created. The bytes are reversed so that the shard
-    /// ID differs from the node ID.
+    /// Derives a shard ID from the ID of the node that created the shard. The bytes are reversed so
+    /// that the two IDs differ.
     #[must_use]
     pub fn to_shard_id(mut self) -> NodeId {
         self.0.reverse();

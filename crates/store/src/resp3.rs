@@ -145,9 +145,9 @@ pub struct Frame {
     pub reply: Reply,
     /// Whether the connection used RESP3 when the reply was sent.
     pub is_resp3: bool,
-    /// Whether this frame completes a command. Exactly one frame per command does. This is false
-    /// for out-of-band messages (pub/sub, invalidations, MONITOR), and for the other frames of a
-    /// command with several replies, such as `SUBSCRIBE a b`.
+    /// True for the one frame that completes a command. False for out-of-band messages (pub/sub,
+    /// invalidations, MONITOR) and for the extra frames of multi-reply commands such as
+    /// `SUBSCRIBE a b`.
     pub ends_command: bool,
 }
 

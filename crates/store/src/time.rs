@@ -27,8 +27,8 @@ pub struct Wall(pub u64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Millis(pub i64);
 
-/// The sequence number of an event. It breaks ties between simultaneous events and is used to refer
-/// to the cause of an event. A cause always has a lower number than its effects.
+/// The sequence number of an event, used to order simultaneous events and to link an event to its
+/// cause. A cause always has a lower number than its effects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct EventId(pub u64);
 
@@ -146,7 +146,7 @@ impl Add<Span> for Wall {
 }
 
 impl Millis {
-    /// The initial value of every protocol timestamp, meaning that it was never set (§2.1).
+    /// The sentinel for a protocol timestamp that has never been set (§2.1).
     pub const NEVER: Millis = Millis(0);
 
     #[must_use]

@@ -22,13 +22,12 @@ Nothing is sent to your cluster.";
 #[derive(Debug, clap::Args)]
 #[command(after_help = WHATIF_HELP)]
 pub(in crate::cli) struct WhatifArgs {
-    /// A file with the output of CLUSTER NODES, or `-` for standard input.
+    /// A file containing CLUSTER NODES output, or `-` for standard input.
     #[arg(value_name = "NODES")]
     pub(in crate::cli) nodes: PathBuf,
 
-    /// The faults, written as scenario steps: `kill host 10.0.0.5`, `partition zone a | rest`. Use
-    /// `each host`, `each zone` or `each master` to simulate the fault on each host, zone or master
-    /// in turn.
+    /// The faults to simulate, for example `kill host 10.0.0.5` or `partition zone a | rest`. Use
+    /// `each host`, `each zone` or `each master` to test them one at a time.
     #[arg(value_name = "FAULT", required = true)]
     pub(in crate::cli) faults: Vec<String>,
 
@@ -37,8 +36,7 @@ pub(in crate::cli) struct WhatifArgs {
     #[arg(long, value_name = "KEY=A,B,C")]
     pub(in crate::cli) vary: Option<String>,
 
-    /// Repeat the runs with each version-specific behaviour disabled in turn, to identify which
-    /// change since Redis 6.2.3 is responsible for the result.
+    /// Disable one version rule at a time to find out which rules affect the result.
     #[arg(long, conflicts_with = "vary")]
     pub(in crate::cli) without_each: bool,
 
@@ -65,7 +63,8 @@ pub(in crate::cli) struct WhatifArgs {
     #[arg(long, value_enum, default_value_t = WhatifFormat::Text)]
     pub(in crate::cli) format: WhatifFormat,
 
-    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see `sim versions`).
+    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see
+    /// `sim versions`).
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
@@ -86,8 +85,8 @@ pub(in crate::cli) enum WhatifFormat {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct DiagnoseArgs {
-    /// The output of CLUSTER NODES from one or more nodes, or `-` for standard input. CLUSTER SHARDS, CLUSTER SLOTS and
-    /// `redis-cli --cluster check` also work.
+    /// Files containing CLUSTER NODES output from one or more nodes, or `-` for standard input.
+    /// Output from CLUSTER SHARDS, CLUSTER SLOTS and `redis-cli --cluster check` is also accepted.
     #[arg(required = true, value_name = "FILE")]
     pub(in crate::cli) files: Vec<PathBuf>,
 
@@ -106,11 +105,12 @@ pub(in crate::cli) enum DiagnoseFormat {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct NewArgs {
-    /// The file to create, or `-` for standard output. An existing file is never replaced.
+    /// The file to create, or `-` for standard output. Existing files are never overwritten.
     #[arg(value_name = "FILE", default_value = "scenario.toml")]
     pub(in crate::cli) file: PathBuf,
 
-    /// Start from an existing cluster: a file with the output of CLUSTER NODES, SHARDS or SLOTS, or `-` for standard input.
+    /// Generate the scenario from saved CLUSTER NODES, SHARDS or SLOTS output. Use `-` for standard
+    /// input.
     #[arg(long, value_name = "NODES")]
     pub(in crate::cli) from: Option<PathBuf>,
 }

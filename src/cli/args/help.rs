@@ -1,4 +1,5 @@
-//! The top-level help, with the commands grouped by purpose. clap itself can only print one flat list.
+//! The top-level help, with the commands grouped by purpose. clap itself can only print one flat
+//! list.
 
 use std::fmt::Write as _;
 
@@ -17,7 +18,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Reference", &["help", "man", "versions", "schema", "completions"]),
 ];
 
-const HELP_ABOUT: &str = "Print help on a command or topic, such as `sim help steps`";
+const HELP_ABOUT: &str = "Print help for a command or topic, such as `sim help steps`";
 
 pub(super) const AFTER_HELP: &str = "\
 Examples:

@@ -39,7 +39,7 @@ pub(super) struct CliArgs {
     #[command(subcommand)]
     pub(super) command: CliCommand,
 
-    /// When to use colours.
+    /// Control when to use colour.
     #[arg(long, global = true, value_enum, default_value_t = Color::Auto, value_name = "WHEN", display_order = 900)]
     pub(super) color: Color,
 
@@ -56,13 +56,13 @@ pub(super) enum CliCommand {
     Run(RunArgs),
     /// Run scenarios and compare their output with snapshots.
     Test(TestArgs),
-    /// Create a starter scenario file.
+    /// Create a new scenario file.
     New(NewArgs),
     /// Check scenario files for errors without running them.
     Check(CheckArgs),
     /// List the built-in scenarios, or print one.
     Examples(ExamplesArgs),
-    /// Show the events of a run in order, as text, JSON or SVG.
+    /// Show a timeline of the events in a run.
     Timeline(TimelineArgs),
     /// Explain why an event did or did not happen.
     Why(WhyArgs),
@@ -70,18 +70,18 @@ pub(super) enum CliCommand {
     Watch(WatchArgs),
     /// Export a run as an interactive web page.
     Page(PageArgs),
-    /// Print the network of a scenario as a Graphviz graph.
+    /// Print a scenario's network in Graphviz format.
     Graph(GraphArgs),
     /// Run a scenario with many seeds and print timing statistics.
     Sweep(SweepArgs),
     /// Search for fault schedules that violate an invariant.
     Fuzz(FuzzArgs),
-    /// Compare the simulation of a scenario with real servers.
+    /// Check simulation results against real servers.
     #[cfg(unix)]
     Verify(VerifyArgs),
-    /// Learn failure detection and failover in five-minute lessons.
+    /// Take a short lesson on failure detection and failover.
     Lesson(LessonArgs),
-    /// Solve a puzzle: break a cluster in as few steps as possible.
+    /// Try to break a cluster in as few steps as possible.
     Challenge(ChallengeArgs),
     /// Generate a web page that runs the simulator in a browser.
     Playground(PlaygroundArgs),
@@ -94,7 +94,7 @@ pub(super) enum CliCommand {
     Serve(ServeArgs),
     /// Print a page of the manual.
     Man(ManArgs),
-    /// List or compare the modelled Redis and Valkey versions.
+    /// List or compare the supported Redis and Valkey versions.
     Versions(VersionsArgs),
     /// Print the JSON Schema for scenario files.
     Schema,
@@ -120,16 +120,16 @@ pub(super) struct LessonArgs {
     #[arg(value_name = "LESSON")]
     pub(super) lesson: Option<String>,
 
-    /// The server version to simulate, for example `redis-8.10` (see `sim versions`). The questions and answers describe
-    /// Redis 6.2.3.
+    /// The server version to simulate, for example `redis-8.10` (see `sim versions`). The questions
+    /// and answers assume Redis 6.2.3.
     #[arg(long = "as", value_name = "VERSION", requires = "lesson")]
     pub(super) version: Option<String>,
 
-    /// The number of runs used to compute each statistic; 0 skips the statistics.
+    /// The number of runs per statistic. Use 0 to skip statistics.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     pub(super) runs: u32,
 
-    /// Write the lesson's initial state to a new scenario file for your own experiments.
+    /// Write the lesson's initial state to a new scenario file.
     #[arg(long, value_name = "FILE", requires = "lesson", alias = "ground")]
     pub(super) export: Option<PathBuf>,
 
@@ -160,7 +160,7 @@ pub(super) struct ChallengeArgs {
     #[arg(long, value_name = "FILE", requires = "challenge", alias = "ground")]
     pub(super) export: Option<PathBuf>,
 
-    /// Check whether this scenario solves the challenge. Only the steps that you added count.
+    /// Check whether this scenario solves the challenge. Only the added steps are counted.
     #[arg(
         long,
         value_name = "FILE",
@@ -180,18 +180,18 @@ pub(super) struct PlaygroundArgs {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ExamplesArgs {
-    /// The scenario to print, for example `@node_down`. `sim run @node_down` runs it.
+    /// The scenario to print, for example `@node_down`. To run it, use `sim run @node_down`.
     #[arg(value_name = "NAME")]
     pub(super) name: Option<String>,
 }
 
 #[derive(Debug, clap::Args)]
 pub(super) struct VersionsArgs {
-    /// Print the rules of one version, or the differences between two, for example `redis-8.10 valkey-9.1`.
+    /// A version to describe, or two versions to compare, for example `redis-8.10 valkey-9.1`.
     #[arg(value_name = "VERSION", num_args = 0..=2)]
     pub(super) version: Vec<String>,
 
-    /// Report which known protocol bugs affect each version, by running the scenarios in `@found`.
+    /// Run the scenarios in `@found` and report which known bugs affect each version.
     #[arg(long, conflicts_with = "version")]
     pub(super) weaknesses: bool,
 }
@@ -199,12 +199,12 @@ pub(super) struct VersionsArgs {
 #[derive(Debug, clap::Args)]
 pub(super) struct ManArgs {
     /// A command (`whatif`, `fuzz merge`), a topic (`start`, `glossary`, `scenario`, `steps`,
-    /// `conditions`, `faults`), or the first word of a step. When the output is piped, a command's
-    /// page is printed in `man` format.
+    /// `conditions`, `faults`), or a step name. Command pages are printed in `man` format when the
+    /// output is piped.
     #[arg(value_name = "PAGE")]
     pub(super) page: Vec<PathBuf>,
 
-    /// Write the man pages of all commands to this directory.
+    /// Write man pages for all commands to this directory.
     #[arg(long, value_name = "DIR", conflicts_with = "page")]
     pub(super) out: Option<PathBuf>,
 }

@@ -1,4 +1,5 @@
-//! Commands that take scenario files: `run`, `test`, `timeline`, `watch`, `why`, `page`, `graph` and `check`.
+//! Commands that take scenario files: `run`, `test`, `timeline`, `watch`, `why`, `page`, `graph`
+//! and `check`.
 
 use std::path::PathBuf;
 
@@ -11,7 +12,7 @@ pub(in crate::cli) struct RunArgs {
     #[command(flatten)]
     pub(in crate::cli) scenario: ScenarioArgs,
 
-    /// Stop at this time: an offset (`+90s`), or a UTC time (`05:17:41`) or date.
+    /// Stop at this time, given as an offset (`+90s`), a UTC time (`05:17:41`) or a date.
     #[arg(long, value_name = "TIME")]
     pub(in crate::cli) until: Option<String>,
 
@@ -23,7 +24,7 @@ pub(in crate::cli) struct RunArgs {
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(in crate::cli) log: Vec<String>,
 
-    /// Check all invariants, and report violations on stderr (see `sim help invariants`).
+    /// Check all invariants and print violations to stderr (see `sim help invariants`).
     #[arg(long)]
     pub(in crate::cli) check: bool,
 
@@ -31,22 +32,22 @@ pub(in crate::cli) struct RunArgs {
     #[arg(long, value_enum, default_value_t = RunFormat::Text)]
     pub(in crate::cli) format: RunFormat,
 
-    /// Print statistics and the fingerprint of the run on stderr.
+    /// Print the run's statistics and fingerprint to stderr.
     #[arg(long)]
     pub(in crate::cli) stats: bool,
 }
 
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "The snapshot of scenarios/a/b.toml is snapshots/a/b.snap. For a scenario outside scenarios/, it is \
-    in a snapshots/ directory next to the file. See `sim help testing` for details."
+    after_help = "The snapshot for scenarios/a/b.toml is snapshots/a/b.snap. Scenarios outside scenarios/ use \
+    a snapshots/ directory next to the scenario file. See `sim help testing` for details."
 )]
 pub(in crate::cli) struct TestArgs {
-    /// Scenario files, or directories to search for them [default: scenarios].
+    /// The scenario files or directories to test [default: scenarios].
     #[arg(value_name = "PATH")]
     pub(in crate::cli) paths: Vec<PathBuf>,
 
-    /// Accept the output: create missing snapshots and replace those that differ.
+    /// Create missing snapshots and update outdated ones.
     #[arg(long, short)]
     pub(in crate::cli) update: bool,
 
@@ -54,11 +55,12 @@ pub(in crate::cli) struct TestArgs {
     #[arg(long, short = 'k', value_name = "TEXT")]
     pub(in crate::cli) filter: Vec<String>,
 
-    /// The server version to simulate, for example `valkey-9.1`. Each version has its own snapshots.
+    /// The server version to simulate, for example `valkey-9.1`. Each version has its own
+    /// snapshots.
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// Also run the scenarios that have `ignore` in their `[test]` table.
+    /// Also run scenarios marked with `ignore` in `[test]`.
     #[arg(long)]
     pub(in crate::cli) include_ignored: bool,
 
@@ -75,7 +77,7 @@ pub(in crate::cli) struct TimelineArgs {
     #[command(flatten)]
     pub(in crate::cli) scenario: ScenarioArgs,
 
-    /// Start at this time: an offset on the timeline (`+2.5s`), or a UTC time (`05:17:41`) or date.
+    /// Start at this time, given as a timeline offset (`+2.5s`), a UTC time (`05:17:41`) or a date.
     #[arg(long, alias = "from", value_name = "TIME")]
     pub(in crate::cli) since: Option<String>,
 
@@ -103,8 +105,8 @@ pub(in crate::cli) struct WatchArgs {
     #[command(flatten)]
     pub(in crate::cli) scenario: ScenarioArgs,
 
-    /// Print the frames at these comma-separated times instead of playing the run. A time is an
-    /// offset on the timeline (`5s`), or a UTC time (`05:17:41`) or date.
+    /// Print still frames at these comma-separated times instead of an animation. Each time is a
+    /// timeline offset (`5s`), a UTC time (`05:17:41`) or a date.
     #[arg(long, value_name = "TIME", value_delimiter = ',')]
     pub(in crate::cli) at: Vec<String>,
 }
@@ -115,14 +117,15 @@ pub(in crate::cli) struct WhyArgs {
     pub(in crate::cli) scenario: ScenarioArgs,
 
     /// The question to answer, such as `why did 7000 fail?`. You can also give a `wait until`
-    /// condition such as `7001 sees 7000 fail`, and prefix it with `not` to ask why it never held.
-    /// Use `lost KEY` to explain a lost write, `7000 refused get` to explain a rejected command, or
-    /// `broken INVARIANT` to explain a violation. If omitted, lists suggested questions.
+    /// condition such as `7001 sees 7000 fail`. Prefix the condition with `not` to ask why it was
+    /// never true. Use `lost KEY` to explain a lost write, `7000 refused get` to explain a rejected
+    /// command, or `broken INVARIANT` to explain a violation. If omitted, lists suggested
+    /// questions.
     #[arg(value_name = "QUESTION")]
     pub(in crate::cli) question: Option<String>,
 
-    /// Explain why the condition holds at this time, rather than when it first became true. TIME is
-    /// an offset on the timeline (`+2.5s`), or a UTC time or date.
+    /// Explain why the condition is true at this time [default: when it first became true]. TIME is
+    /// a timeline offset (`+2.5s`), a UTC time or a date.
     #[arg(long, value_name = "TIME")]
     pub(in crate::cli) at: Option<String>,
 
@@ -137,7 +140,7 @@ pub(in crate::cli) enum WhyFormat {
     Text,
     /// A JSON object.
     Json,
-    /// A graph for Graphviz.
+    /// A graph in Graphviz DOT format.
     Dot,
 }
 
@@ -150,13 +153,13 @@ pub(in crate::cli) struct PageArgs {
     #[arg(long, short, value_name = "FILE")]
     pub(in crate::cli) output: PathBuf,
 
-    /// Compare with a second run: another scenario file, or a change to this one such as `seed=2` or
-    /// `config.cluster-node-timeout=5000`.
+    /// Show a second run side by side. Pass another scenario file, or an override such as `seed=2`
+    /// or `config.cluster-node-timeout=5000`.
     #[arg(long, value_name = "FILE|KEY=VALUE")]
     pub(in crate::cli) beside: Option<String>,
 
-    /// Show only the shards of these nodes, for example `7000,7003`. For clusters of more than 200
-    /// nodes, the default is to show only shards with events.
+    /// Show only the shards that contain these nodes, for example `7000,7003`. For clusters of more
+    /// than 200 nodes, the default is to show only shards with events.
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(in crate::cli) nodes: Vec<String>,
 }
@@ -166,7 +169,7 @@ pub(in crate::cli) struct GraphArgs {
     #[command(flatten)]
     pub(in crate::cli) scenario: ScenarioArgs,
 
-    /// The time at which to draw the network [default: the end of the run].
+    /// Show the network at this time [default: the end of the run].
     #[arg(long, value_name = "TIME")]
     pub(in crate::cli) at: Option<String>,
 }
@@ -174,7 +177,8 @@ pub(in crate::cli) struct GraphArgs {
 /// A scenario and the options that override its keys.
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ScenarioArgs {
-    /// The scenario file, `-` for standard input, or `@NAME` for a built-in scenario (see `sim examples`).
+    /// The scenario file, `-` for standard input, or `@NAME` for a built-in scenario (see
+    /// `sim examples`).
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) file: PathBuf,
 
@@ -182,7 +186,8 @@ pub(in crate::cli) struct ScenarioArgs {
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     pub(in crate::cli) seed: Option<u64>,
 
-    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see `sim versions`).
+    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see
+    /// `sim versions`).
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
@@ -215,7 +220,7 @@ pub(in crate::cli) enum RunFormat {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct CheckArgs {
-    /// The scenario files; `-` is standard input.
+    /// The scenario files to check, or `-` for standard input.
     #[arg(required = true, value_name = "FILE")]
     pub(in crate::cli) files: Vec<PathBuf>,
 }

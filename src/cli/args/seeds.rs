@@ -9,7 +9,8 @@ use sim_runner::sweep::Seeds;
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SweepArgs {
-    /// The scenario file, `-` for standard input, or `@NAME` for a built-in scenario (see `sim examples`).
+    /// The scenario file, `-` for standard input, or `@NAME` for a built-in scenario (see
+    /// `sim examples`).
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) file: PathBuf,
 
@@ -35,7 +36,8 @@ pub(in crate::cli) struct SweepArgs {
     #[arg(long, short, value_name = "FILE")]
     pub(in crate::cli) output: Option<PathBuf>,
 
-    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see `sim versions`).
+    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see
+    /// `sim versions`).
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
@@ -47,8 +49,7 @@ pub(in crate::cli) struct SweepArgs {
     #[arg(long, value_name = "KEY=A,B,C")]
     pub(in crate::cli) vary: Option<String>,
 
-    /// Repeat the sweep with each version-specific behaviour disabled in turn, to identify which
-    /// change since Redis 6.2.3 is responsible for the result.
+    /// Disable one version rule at a time to find out which rules affect the result.
     #[arg(long, conflicts_with = "vary")]
     pub(in crate::cli) without_each: bool,
 }
@@ -75,7 +76,7 @@ pub(in crate::cli) enum FuzzAction {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SearchArgs {
-    /// Use the cluster, settings and workloads of this scenario, and generate only the faults.
+    /// A scenario that provides the cluster, settings and workloads. Only the faults are generated.
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) scenario: Option<PathBuf>,
 
@@ -84,21 +85,22 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_name = "PROFILE", default_value = "default")]
     pub(in crate::cli) profile: String,
 
-    /// Print the test case for this seed as a scenario, and exit.
+    /// Print this seed's test case as a scenario and exit.
     #[arg(long, value_name = "SEED", conflicts_with_all = ["seeds", "time", "out", "shard"])]
     pub(in crate::cli) show: Option<u64>,
 
-    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see `sim versions`).
+    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see
+    /// `sim versions`).
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// Pass `known` to simulate servers without the known protocol bugs, so that only new bugs are
+    /// Use `known` to enable the fixes for all known protocol bugs, so that only new bugs are
     /// reported.
     #[arg(long, value_name = "WEAKNESSES", value_parser = ["known"])]
     pub(in crate::cli) without: Option<String>,
 
-    /// Toggle each protocol rule in turn, and report how many violations the change fixes or
-    /// introduces. Uses the first 200 test cases unless `--seeds` is given.
+    /// Toggle one version rule at a time and report how many violations it fixes or introduces.
+    /// Uses the first 200 test cases unless `--seeds` is given.
     #[arg(long, conflicts_with_all = ["time", "out", "shard"])]
     pub(in crate::cli) with_each: bool,
 
@@ -106,14 +108,16 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true)]
     pub(in crate::cli) seeds: Option<Seeds>,
 
-    /// How long to search, for example `10m`. Without this option or `--seeds`, the first 10,000 seeds are run.
+    /// How long to search, for example `10m`. If neither `--for` nor `--seeds` is given, the first
+    /// 10,000 seeds are tested.
     #[arg(long = "for", value_name = "TIME")]
     pub(in crate::cli) time: Option<String>,
 
     #[command(flatten)]
     pub(in crate::cli) jobs: JobsArgs,
 
-    /// The directory for the campaign and its findings. An existing campaign is resumed.
+    /// Save the campaign and its findings in this directory. If it already contains a campaign,
+    /// resume it.
     #[arg(long, value_name = "DIR")]
     pub(in crate::cli) out: Option<PathBuf>,
 
@@ -123,8 +127,8 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_name = "PROGRAM", requires = "out")]
     pub(in crate::cli) server: Vec<PathBuf>,
 
-    /// Run only one shard of the seeds: `0/4` is the first of four. With `/4`, the index is read
-    /// from HQ_TASK_ID, SLURM_ARRAY_TASK_ID or JOB_COMPLETION_INDEX.
+    /// Split the seeds into shards and run only one, for example `0/4` for the first of four. With
+    /// `/4`, the index is read from HQ_TASK_ID, SLURM_ARRAY_TASK_ID or JOB_COMPLETION_INDEX.
     #[arg(long, value_name = "I/N")]
     pub(in crate::cli) shard: Option<String>,
 }
@@ -156,7 +160,8 @@ pub(in crate::cli) struct ReportArgs {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ShrinkArgs {
-    /// The scenario file, or `-` for standard input. The shrunk scenario is printed.
+    /// The scenario file to shrink, or `-` for standard input. The result is printed to standard
+    /// output.
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) file: PathBuf,
 
@@ -169,9 +174,9 @@ pub(in crate::cli) enum SweepFormat {
     /// A summary table, in seconds.
     #[value(name = "text", alias = "table")]
     Table,
-    /// CSV that includes every run, with times in microseconds.
+    /// CSV, with a row for each run. Times are in microseconds.
     Csv,
-    /// JSON Lines that include every run, with times in microseconds.
+    /// JSON Lines, with an object for each run. Times are in microseconds.
     Json,
     /// An SVG plot with a curve for each distribution.
     Svg,

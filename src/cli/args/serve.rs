@@ -8,11 +8,11 @@ use clap::ValueEnum;
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ServeArgs {
-    /// The scenario to serve; its steps run first. The default is three masters with one replica each.
+    /// The scenario to run before accepting clients [default: three masters with one replica each].
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) file: Option<PathBuf>,
 
-    /// The port of the first node in `[cluster]`; 0 picks free ports and prints them.
+    /// The port of the first node in `[cluster]`. Use 0 to pick free ports and print them.
     #[arg(long, value_name = "N")]
     pub(in crate::cli) port: Option<u16>,
 
@@ -21,7 +21,8 @@ pub(in crate::cli) struct ServeArgs {
     #[arg(long, value_name = "N")]
     pub(in crate::cli) control: Option<u16>,
 
-    /// The address to listen on, for example `0.0.0.0` in a container. By default, only this machine can connect.
+    /// The address to listen on, for example `0.0.0.0` in a container. By default, only local
+    /// connections are accepted.
     #[arg(long, value_name = "ADDRESS")]
     pub(in crate::cli) bind: Option<IpAddr>,
 
@@ -29,8 +30,7 @@ pub(in crate::cli) struct ServeArgs {
     #[arg(long, value_enum, default_value_t = ServeSpeed::Real)]
     pub(in crate::cli) speed: ServeSpeed,
 
-    /// Add a real, cluster-enabled server to the cluster. The server must be running on this
-    /// machine.
+    /// Add a real server to the cluster. It must be running locally with cluster mode enabled.
     #[arg(long, value_name = "ADDRESS")]
     pub(in crate::cli) real: Vec<SocketAddr>,
 
@@ -46,12 +46,12 @@ pub(in crate::cli) struct ServeArgs {
     #[arg(long, value_name = "KEY=VALUE")]
     pub(in crate::cli) set: Vec<String>,
 
-    /// Save the session, including the clients' commands, as a scenario that can be replayed with
-    /// `sim run`.
+    /// Save the session, including client commands, as a scenario for `sim run` to replay.
     #[arg(long, value_name = "FILE")]
     pub(in crate::cli) save: Option<PathBuf>,
 
-    /// A command to run against the cluster, with SIM_PORT and REDIS_URL set. `sim serve` exits with its exit code.
+    /// A command to run against the cluster, with SIM_PORT and REDIS_URL set. `sim serve` returns
+    /// the command's exit code.
     #[arg(last = true, value_name = "COMMAND")]
     pub(in crate::cli) command: Vec<OsString>,
 }
@@ -63,6 +63,6 @@ pub(in crate::cli) enum ServeSpeed {
     Real,
     /// As fast as possible.
     Max,
-    /// Only `SIM wait` advances time.
+    /// Advance time only during `SIM wait`.
     Step,
 }

@@ -12,15 +12,15 @@ pub(in crate::cli) struct VerifyArgs {
     #[command(flatten)]
     pub(in crate::cli) scenario: ScenarioArgs,
 
-    /// The `redis-server` or `valkey-server` program to run.
+    /// The `redis-server` or `valkey-server` executable to run.
     #[arg(long, value_name = "PROGRAM")]
     pub(in crate::cli) server: PathBuf,
 
-    /// The `redis-cli` or `valkey-cli` program [default: the one next to the server].
+    /// The `redis-cli` or `valkey-cli` executable [default: the one in the server's directory].
     #[arg(long, value_name = "PROGRAM")]
     pub(in crate::cli) cli: Option<PathBuf>,
 
-    /// The number of runs on real servers. Timings are compared only with 8 or more runs.
+    /// The number of runs on real servers. At least 8 runs are needed to compare timings.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     pub(in crate::cli) runs: u16,
 
@@ -28,7 +28,7 @@ pub(in crate::cli) struct VerifyArgs {
     #[arg(long, short, alias = "threads", value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(in crate::cli) jobs: u16,
 
-    /// The inclusive range of seeds to simulate; it must contain 50 to 100,000 seeds.
+    /// The inclusive range of seeds to simulate (50 to 100,000 seeds).
     #[arg(long, value_name = "FIRST..LAST", default_value = "1..200", value_parser = seeds)]
     pub(in crate::cli) seeds: Seeds,
 

@@ -134,8 +134,8 @@ impl StoredShrink {
     }
 }
 
-/// A stored triage result. It records either the likely fix for a violation, or whether the fixes
-/// for earlier findings also remove the violation.
+/// A stored triage result: either the likely fix for a violation, or a flag that says whether
+/// earlier findings explain it.
 #[derive(Serialize, Deserialize)]
 struct StoredTriage<T> {
     seed: u64,
@@ -224,8 +224,8 @@ impl From<CampaignFile> for CampaignState {
 pub(super) struct CampaignDir(PathBuf);
 
 impl CampaignDir {
-    /// Opens the campaign in `path` and returns its saved state. If `path` has no campaign, a
-    /// campaign is created with `new` as its initial state.
+    /// Opens the campaign in `path` and returns its saved state. If none exists, creates one with
+    /// the state `new`.
     pub(super) fn open(
         path: &Path,
         campaign: &Campaign,
@@ -323,8 +323,8 @@ impl CampaignDir {
         self.write(STATE, &text)
     }
 
-    /// Writes a subdirectory for each new finding. If `is_end` is true, all subdirectories are
-    /// rewritten, and any that no longer correspond to a finding are removed.
+    /// Writes a subdirectory for each new finding. If `is_end` is true, also rewrites the existing
+    /// subdirectories and removes stale ones.
     pub(super) fn write_findings(
         &self,
         campaign: &Campaign,

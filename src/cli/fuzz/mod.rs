@@ -43,7 +43,7 @@ const INCOMPLETE: u8 = 4;
 const REPORTS: OutputKind = OutputKind {
     name: "a `sim fuzz` report",
     matches: |text| {
-        // The second title is the one that older builds used.
+        // Older builds used the second title.
         text.contains("<title>sim fuzz report") || text.contains("<title>What sim fuzz has found")
     },
 };
@@ -175,8 +175,7 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     Ok(campaign)
 }
 
-/// Enables the fixes for all known weaknesses, except for rules that are explicitly overridden, and
-/// turns on AOF persistence.
+/// Turns on AOF and the fixes for all known weaknesses. Explicit rule overrides take precedence.
 fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
     // An upgrade would discard the rule overrides.
     campaign.profile.set_weight(FaultKind::Upgrade, 0);
@@ -188,8 +187,8 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
         |change: &RuleChange| version.changes().any(|(rule, _)| rule == change.rule);
     let fixes = RuleChange::fixes(version).into_iter().filter(|change| !is_overridden(change));
     campaign.profile.rules.extend(fixes);
-    // Enable AOF, because no protocol fix can prevent data loss if a master restarts empty while no
-    // replica can be elected.
+    // Enable AOF. Without it, a master can restart empty before any replica is elected, and no
+    // protocol fix can prevent that data loss.
     for (name, value) in [("appendonly", "yes"), ("appendfsync", "always")] {
         campaign.profile.settings.retain(|setting| setting.name != name);
         campaign.profile.settings.push(VariedSetting::new(name, [value]));
@@ -271,7 +270,7 @@ fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
         let hint = "to be shrunk, a scenario must violate an invariant that its last `expect invariants` step checks";
         return Err(CliError::usage(format!("{name} does not violate any invariant"), hint));
     };
-    // If the violation does not depend on the injected defects, shrink without them.
+    // If shrinking fails, retry without the injected defects.
     let shrunk = jobs::pool(&args.jobs)?.install(|| {
         let without_defects = || shrink::shrink(&trial::without_defects(&file)?, target);
         shrink::shrink(&file, target).or_else(without_defects)

@@ -16,7 +16,7 @@ use sim_tools::verify::{RealReproduction, Verification, impossible};
 
 /// The number of findings to replay concurrently. Real servers are idle most of the time.
 const CONCURRENCY: usize = 6;
-/// The number of simulated runs that are used to determine the observable symptoms of a violation.
+/// The number of simulated runs used to find a violation's observable symptoms.
 const SEEDS: u64 = 400;
 /// The number of runs per finding and server. Several runs are needed because a violation may
 /// depend on a race.

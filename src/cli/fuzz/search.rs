@@ -40,9 +40,9 @@ pub(super) struct CampaignRun {
 impl CampaignRun {
     /// Runs test cases and shrinks the failures.
     ///
-    /// With a time limit, the two phases alternate, and each round of test cases lasts twice as
-    /// long as the previous round. This way, the first findings are reported early. Later rounds
-    /// can be longer because they find few new failures to shrink.
+    /// With a time limit, the two phases alternate, and each round is twice as long as the last.
+    /// Short rounds report the first findings early. Later rounds can be longer because they find
+    /// few new failures to shrink.
     ///
     /// # Errors
     /// Fails if the campaign directory cannot be written.
@@ -126,8 +126,7 @@ impl CampaignRun {
         Ok(interruption)
     }
 
-    /// Starts the progress line. Also returns the counter from which the line reads the number of
-    /// distinct violations.
+    /// Starts the progress line. Also returns the counter of distinct violations that it displays.
     fn plans_progress(&self, limits: &Limits, watch: Stopwatch) -> (Progress, Arc<AtomicU64>) {
         let kinds = Arc::new(AtomicU64::new(self.state.tally.broken.len() as u64));
         let (counted, time, left) = (kinds.clone(), limits.time, self.state.remaining(limits.last));
@@ -146,7 +145,7 @@ impl CampaignRun {
         (progress, kinds)
     }
 
-    /// Describes the remaining time or seeds, for the message about an interruption.
+    /// Describes the remaining time or seeds for the interruption message.
     fn describe_remaining(&self, limits: &Limits, watch: Stopwatch) -> String {
         match limits.time {
             Some(time) => {
@@ -238,7 +237,7 @@ pub(super) struct Interruption {
 }
 
 impl Interruption {
-    /// Combines the remaining work of two interrupted phases.
+    /// Merges two interruptions, listing the unfinished work of both.
     fn and(self, other: &Interruption) -> Interruption {
         Interruption { left: format!("{}, and {}", self.left, other.left), ..self }
     }

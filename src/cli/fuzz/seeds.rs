@@ -83,7 +83,7 @@ pub(super) fn gaps(tried: &[TriedSeeds]) -> Vec<Gap> {
     for (first, of) in campaigns {
         let in_campaign = |it: &&TriedSeeds| (it.first, it.part.of) == (first, of);
         let last = tried.iter().filter(in_campaign).filter_map(|it| it.last).max();
-        // A seed is not missing if a campaign with a different first seed or shard count tried it.
+        // Also count the seeds tried by campaigns with a different first seed or shard count.
         let mut others: BTreeMap<u64, u64> = BTreeMap::new();
         for seed in tried.iter().filter(|it| !in_campaign(it)).flat_map(|it| it.seeds()) {
             if seed >= first && last.is_some_and(|last| seed <= last) {

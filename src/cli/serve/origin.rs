@@ -29,8 +29,8 @@ steps = ["wait until cluster ok"]
 const DEFAULT_NAME: &str = "the default cluster";
 /// A typical loopback latency.
 const LATENCY: &str = "5us..15us";
-/// The first simulated PID. It is above Linux's maximum so that a test suite that kills the PID
-/// reported by INFO cannot hit a real process.
+/// The first simulated PID. It is above Linux's maximum, so killing a PID reported by INFO can
+/// never hit a real process.
 const FIRST_PID: u32 = 5_000_000;
 
 const PORT_HINT: &str = "remove `--port`; to move the cluster, change the ports in the scenario";
@@ -81,11 +81,11 @@ impl ScenarioOrigin {
         Ok(ScenarioOrigin { name, bytes, overrides, options, file })
     }
 
-    /// Returns the scenario with the first node of `[cluster]` on this port.
+    /// Returns a copy of the scenario in which the ports of `[cluster]` start at `port`.
     pub(super) fn at_port(&self, port: u16) -> CliResult<ScenarioFile> {
         let mut file = self.file.clone();
         let cluster = file.cluster.as_mut().map(|cluster| &mut cluster.value);
-        // A value that was read from the file has a location, even if it is 0.
+        // An empty span means that `masters` was not set in the file.
         let Some(cluster) = cluster.filter(|cluster| !cluster.masters.span.is_empty()) else {
             let message = format!(
                 "`--port` cannot be combined with {}, which names the ports of its nodes",
@@ -122,7 +122,7 @@ impl ScenarioOrigin {
     }
 }
 
-/// Removes references to the text of the built-in scenario, which the user has never seen.
+/// Strips source locations that point into the default scenario, since the user did not write it.
 fn hide_default_source(mut rejected: Box<Rejected>) -> CliError {
     let Rejected { source, diagnostics } = &mut *rejected;
     let is_built_in = |at: usize| source.piece(at).name == DEFAULT_NAME;

@@ -75,8 +75,8 @@ impl Supervisor {
         }
     }
 
-    /// Runs `save` while terminating the command, if it is still running. Returns the result of
-    /// `save` and the exit code of the signal or command that ended the session.
+    /// Terminates the command if it is still running, and calls `save` in the meantime. Returns the
+    /// result of `save` and the session's exit code, which comes from the signal or the command.
     pub(super) fn finish<T>(self, save: impl FnOnce() -> T) -> (T, Option<u8>) {
         self.flags.has_stopped.store(true, Ordering::Relaxed);
         let saved = save();

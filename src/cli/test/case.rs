@@ -30,7 +30,7 @@ pub(super) struct TestCase {
     name: String,
     snapshot: SnapshotPath,
     mode: TestMode,
-    /// The loaded case, or its outcome if that is known without running the scenario.
+    /// The loaded test case, or an early outcome if there is no need to run it.
     ready: Result<ReadyCase, CaseOutcome>,
 }
 
@@ -44,7 +44,7 @@ struct ReadyCase {
 #[derive(Debug, Clone)]
 pub(super) enum CaseOutcome {
     Passed,
-    /// `--update` wrote the first snapshot.
+    /// `--update` created the snapshot.
     Created,
     /// `--update` replaced the snapshot.
     Updated,
@@ -193,7 +193,7 @@ impl ReadyCase {
     }
 }
 
-/// Returns true if `scenario` exists and maps to this snapshot.
+/// Returns true if `scenario` exists and this is its snapshot.
 fn is_owner(scenario: &Path, snapshot: &SnapshotPath, mode: TestMode) -> bool {
     scenario.is_file() && SnapshotPath::of(scenario, mode.version).file == snapshot.file
 }

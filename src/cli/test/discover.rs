@@ -80,8 +80,8 @@ fn search(directory: &Path, found: &mut Discovered) -> CliResult<()> {
     Ok(())
 }
 
-/// Returns false if the file is valid TOML but has neither nodes nor steps, such as Cargo.toml. Any
-/// other file is treated as a scenario, so that a broken scenario fails instead of being skipped.
+/// Returns false for TOML files that are clearly not scenarios, such as Cargo.toml. A file that
+/// fails to parse counts as a scenario, so that it is reported instead of skipped.
 fn may_be_scenario(path: &Path) -> bool {
     if path.exists() && !path.is_file() {
         return false;

@@ -74,7 +74,7 @@ impl SnapshotPath {
     }
 }
 
-/// Returns the snapshots that belong to these scenario directories but whose scenario no longer exists.
+/// Returns the orphaned snapshots for these directories: those whose scenario no longer exists.
 pub(super) fn stale_snapshots(directories: &[PathBuf]) -> Vec<PathBuf> {
     let mut visited = BTreeSet::new();
     let mut stale = Vec::new();

@@ -24,7 +24,7 @@ pub(super) const LINES_MIN: usize = 16;
 /// The minimum and maximum width of the node name column.
 const NAME: [usize; 2] = [4, 21];
 const ROLE: usize = 8;
-/// The number of lines reserved for the caption. The same number is reserved for its cause.
+/// The number of lines reserved for each of the two captions (the event and its cause).
 const SENTENCE_LINES: usize = 2;
 /// The labels for the counts in the summary rows of shards and nodes.
 const SERVICES: [(ShardService, &str, Style); 4] = [
@@ -53,7 +53,7 @@ pub(super) struct WatchedRun<'s> {
     pub(super) timeline: Timeline,
     pub(super) moments: Vec<Moment>,
     pub(super) pace: PlaybackPace,
-    /// Indices into the timeline's shards, with the shards that have events first.
+    /// Indices into the timeline's shards. Shards with events come first.
     order: Vec<usize>,
     /// The number of shards that have events.
     busy: usize,

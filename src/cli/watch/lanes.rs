@@ -11,7 +11,7 @@ use sim_runner::story::Story;
 use sim_runner::story::playback::{PeerHealth, Playback, ShardService};
 use sim_runner::story::timeline::Shard;
 
-/// The most significant state of a node, in increasing order of severity.
+/// The state shown for a node. Variants are ordered by increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum LaneState {
     Healthy,
@@ -102,9 +102,8 @@ impl Lanes {
         usize::try_from(column).unwrap_or(0).min(self.columns.saturating_sub(1))
     }
 
-    /// Returns a single lane for all of `nodes` as styled spans. Each column shows the worst state
-    /// of any node. `at` holds the current column and the furthest column that playback has
-    /// reached.
+    /// Renders a combined lane for `nodes`, showing the worst state in each column. `at` is
+    /// `[current column, furthest column played]`.
     pub(super) fn of_nodes(
         &self,
         nodes: &[NodeNo],
@@ -137,8 +136,8 @@ fn worst<'l, T: Copy + Ord + 'l>(lanes: impl Iterator<Item = &'l Vec<T>>) -> Vec
     worst
 }
 
-/// Renders a lane up to the furthest column that playback has reached. The current column shows the
-/// exact current state, and later columns are dimmed.
+/// Renders the part of a lane that has been played so far. The current column shows the exact
+/// state, and the columns after it are dimmed.
 fn spans<T: Copy>(
     states: &[T],
     current: T,

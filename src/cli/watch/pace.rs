@@ -16,7 +16,7 @@ pub(super) type PlaybackPosition = u64;
 /// A piecewise linear mapping between playback positions and virtual time.
 #[derive(Debug)]
 pub(super) struct PlaybackPace {
-    /// The fixed points of the mapping: the start, each event, and the end of the run.
+    /// The keyframes: the start of the run, each event, and the end of the run.
     stops: Vec<(PlaybackPosition, Time)>,
 }
 
@@ -46,8 +46,8 @@ impl PlaybackPace {
         self.stops[(moment + 1).min(self.stops.len() - 1)].0
     }
 
-    /// Returns the playback position for a virtual time. The position is after all events up to and
-    /// including that time.
+    /// Converts a virtual time to a playback position. Events at exactly that time count as already
+    /// shown.
     pub(super) fn position_at(&self, at: Time) -> PlaybackPosition {
         let next = self.stops.partition_point(|&(_, time)| time <= at);
         let Some(&(from, begin)) = next.checked_sub(1).map(|last| &self.stops[last]) else {
@@ -62,8 +62,7 @@ impl PlaybackPace {
         let next = self.stops.partition_point(|&(other, _)| other <= position);
         let (from, begin) = self.stops[next.saturating_sub(1)];
         let Some(&(to, end)) = self.stops.get(next) else { return begin };
-        // The returned time must stay before the next event until playback reaches that event's
-        // position.
+        // Stop just short of the next event's time, so that the event is not shown early.
         let last = Span(end.since(begin).0.saturating_sub(1));
         begin + Span(share(last.0, Span(position - from), Span(to - from)))
     }

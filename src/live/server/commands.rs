@@ -43,8 +43,7 @@ impl LiveCluster<'_> {
         }
     }
 
-    /// Executes a control-port command. Steps are only handled here if they have to run in real
-    /// time.
+    /// Executes a control-port command. This includes real-time steps, but no other steps.
     pub(super) fn execute(
         &mut self,
         token: Token,
@@ -208,8 +207,7 @@ pub(super) fn step_reply(outcome: Result<StepResult, StepError>) -> Reply {
     }
 }
 
-/// Returns the reply for a step that produced no output. The reply is `OK`, followed by the elapsed
-/// virtual time if it is nonzero.
+/// Builds the reply for a step with no output: `OK`, plus the elapsed virtual time, if any.
 fn took(time: Span) -> Reply {
     match time.as_millis() {
         0 => Reply::ok(),

@@ -46,7 +46,7 @@ pub(super) struct ControlQueue {
     next_step: Option<(Token, String)>,
     /// The connection whose step is running.
     running: Option<Token>,
-    /// The connection whose RESET interrupts the running step.
+    /// The connection that sent RESET while a step was running.
     resetting: Option<Token>,
     /// The threads that replay the session for WHY, TIMELINE and LOG.
     pub(super) replays: Vec<(Token, JoinHandle<Reply>)>,
@@ -71,7 +71,7 @@ impl ControlQueue {
 }
 
 impl LiveCluster<'_> {
-    /// Answers every request that can run now, and selects the next step.
+    /// Replies to every request that is not blocked, and picks the next step to run.
     pub(super) fn dispatch(&mut self) -> Result<(), ServerError> {
         let replays = self.queue.replays.extract_if(.., |(_, thread)| thread.is_finished());
         for (token, thread) in replays.collect::<Vec<_>>() {

@@ -49,7 +49,7 @@ fn each_kind_of_fault_ends_by_itself() {
                 "wait until 7001 running within 1s",
                 "wait until cluster ok within 1m",
                 "wait until nodes agree within 1m",
-                // Repeating the fault would fail if the first fault were still active.
+                // Injecting the fault again fails unless the first one has expired.
                 fault,
                 "send on 7000 cluster bumpepoch", // Gives the slow disk something to sync.
                 "wait 4s",

@@ -12,7 +12,7 @@ fn cluster(appendfsync: &str, disk: &str) -> String {
     common::three_masters(2_000, &config) + &format!("[disk]\n{disk}\n[script]\nsteps = ")
 }
 
-/// Returns how many of three writes survive a power loss right after the last one.
+/// Writes three keys, cuts the power, and returns the number of keys that survive.
 fn surviving_writes(appendfsync: &str, disk: &str) -> usize {
     let printed = assert_passes(
         &cluster(appendfsync, disk),

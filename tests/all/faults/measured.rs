@@ -1,5 +1,5 @@
-//! Tests that behaviour measured on real clusters emerges from the simulation without being
-//! modelled explicitly.
+//! Tests for emergent behaviour: effects that were measured on real clusters but are not modelled
+//! explicitly.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,20 +68,19 @@ fn restarted_master_with_slots_is_ok_after_2s_6_6() {
     }
 }
 
-/// A period during which a node went back to `cluster_state:fail` after a partition had healed.
+/// A temporary return to `cluster_state:fail` after a partition has healed.
 #[derive(Debug)]
 struct Flip {
     /// True if this is the node that was partitioned.
     healed: bool,
     pid: String,
-    /// The time from the heal to the start of the period.
+    /// The start time, relative to the end of the partition.
     after_ms: u64,
     lasted_ms: u64,
 }
 
-/// Isolates a node for 19 s with a node timeout of 3 s, and heals the partition. Then runs the
-/// steps in `after_heal`, waits 40 s, and returns every period of `cluster_state:fail` that began
-/// after the heal.
+/// Partitions a node for 19 s with a 3 s node timeout, then runs `after_heal` and waits 40 s.
+/// Returns every `cluster_state:fail` period that began after the partition healed.
 fn flips_after_a_heal(network: &str, seed: u64, node: &str, after_heal: &[&str]) -> Vec<Flip> {
     let head = format!("seed = {seed}\n{network}\n{}", CLUSTER.replace("= 2000", "= 3000"));
     let others: Vec<String> =
@@ -112,9 +111,9 @@ fn flips_after_a_heal(network: &str, seed: u64, node: &str, after_heal: &[&str])
     flips
 }
 
-/// Compares the simulated `Flip`s with the 72 that were observed after healing 24 real partitions.
-/// The real flips began 7.5 to 9.4 s after the heal, when TCP retransmitted the stale packets. They
-/// ended 39 to 1,350 ms later, when the next packet from a master arrived.
+/// Compares the simulated `Flip`s with 72 real ones from 24 partitions. The real flips began 7.5 to
+/// 9.4 s after the partition healed, when TCP retransmitted the stale packets. They ended 39 to
+/// 1,350 ms later, when the next packet from a master arrived.
 #[track_caller]
 fn assert_like_real(flips: &[Flip]) {
     assert!(flips.iter().all(|flip| (5_000..10_000).contains(&flip.after_ms)), "{flips:?}");
@@ -126,9 +125,9 @@ fn assert_like_real(flips: &[Flip]) {
     assert!(lasted.iter().all(|lasted| *lasted < 4_500), "{lasted:?}");
 }
 
-/// Packets sent to a partitioned master arrive late, and still describe the newly promoted node as
-/// a replica. The old master then sees no owner for its former slots until the next packet from the
-/// new master arrives. This happened in all 12 real runs, and no other node changed state.
+/// After the partition heals, the old master receives stale packets that describe the promoted node
+/// as a replica. It treats its former slots as unassigned until it hears from the new master again.
+/// This happened in all 12 real runs, and no other node changed state.
 #[test]
 fn stale_packets_take_only_the_healed_master_down_again_3_9_2() {
     let is_replica = ["wait until 7000 info role = slave within 5s"];
@@ -147,9 +146,9 @@ fn stale_packets_take_only_the_healed_master_down_again_3_9_2() {
     assert_like_real(&all);
 }
 
-/// A partitioned replica is promoted soon after the partition heals, and then its delayed packets
-/// arrive. These packets still describe the node as a replica, so its peers unassign its slots
-/// until they receive a newer packet. This happened on all five peers in all 12 real runs.
+/// A partitioned replica is promoted soon after the partition heals. Its delayed packets then
+/// arrive and still describe it as a replica, so its peers unassign its slots until they get a
+/// newer packet. This happened on all five peers in all 12 real runs.
 #[test]
 fn stale_packets_from_a_new_master_take_its_peers_down_again_3_9_2() {
     let promoted = [
@@ -158,8 +157,8 @@ fn stale_packets_from_a_new_master_take_its_peers_down_again_3_9_2() {
         "wait until 7003 info role = master within 5s",
     ];
     let mut all = Vec::new();
-    // Ignore the brief state changes during the failover itself, which occur when a node learns of
-    // the demotion before the promotion. Such changes were seen in 4 of 180 real manual failovers.
+    // Ignore the brief state flaps during the failover. They occur when a node learns of the
+    // demotion before the promotion, as happened in 4 of 180 real manual failovers.
     let stale = |network: &str, seed: u64| {
         let mut flips = flips_after_a_heal(network, seed, "7003", &promoted);
         flips.retain(|flip| flip.after_ms > 3_000 || flip.lasted_ms > 100);
@@ -216,7 +215,7 @@ fn loser_of_a_tied_election_retries_after_4_timeouts_8_2() {
     // The expected count is about 20. The margin allows for changes to the simulated delays.
     assert!((14..=26).contains(&ties), "{ties} of 100 runs");
     assert!(waits.len() >= ties, "every tie should have a loser: {} of {ties}", waits.len());
-    // The retry comes four node timeouts after the scheduled start, plus a new delay of 500 to 1000
-    // ms and one cron tick.
+    // The retry starts four node timeouts after the first election was due, plus a new 500 to 1000
+    // ms delay and one cron tick.
     assert!(waits.iter().all(|wait| (4_000..5_250).contains(wait)), "{waits:?}");
 }

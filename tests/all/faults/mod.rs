@@ -283,8 +283,8 @@ fn cluster_recovers_after_flap_and_swizzle() {
     );
 }
 
-/// Triggers an election for the replica of 7000, during which `fault` kills the voter 7001. Returns
-/// the `lastVoteEpoch` left in the nodes.conf of 7001.
+/// Starts an election to replace 7000, and uses `fault` to kill the voter 7001 partway through.
+/// Returns the `lastVoteEpoch` in 7001's nodes.conf.
 fn last_vote_after(fault: &str) -> String {
     let printed = assert_passes(
         &CLUSTER,

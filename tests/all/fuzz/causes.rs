@@ -11,9 +11,8 @@ use redis_cluster_sim::scenario;
 
 use crate::common;
 
-/// Returns the origin of a scenario's violation. If there are several violations, picks the
-/// violation that is named in the title. Otherwise, picks the first violation of an invariant that
-/// the scenario checks.
+/// Returns the origin of a scenario's violation. Prefers the violation named in the title, and
+/// falls back to the first one that the scenario checks for.
 fn origin(folder: &str, name: &str, overrides: &[String]) -> ViolationOrigin {
     let bytes = std::fs::read(common::path(&format!("{folder}/{name}.toml"))).unwrap();
     let file = scenario::parse(name, &bytes, overrides).unwrap();
@@ -47,23 +46,22 @@ fn every_collected_weakness_has_a_known_cause() {
 fn rare_and_competing_causes_are_attributed() {
     for (name, fix) in [
         ("data_of_another_node", "+replicas-know-their-master"),
-        // If 7001 restarted later, it would already be down by the time it is replaced in its own
-        // epoch.
+        // This depends on timing. If 7001 restarted later, it would already be down when it is
+        // replaced in the same epoch.
         ("epoch_dies_with_its_master", "+epochs-are-told"),
         ("epoch_of_a_running_election", "+elections-come-first"),
-        // The slot also reverts in newer versions, where replicas track open slots.
+        // This also affects newer versions, in which replicas track open slots.
         ("imported_slots_go_back", "+imports-are-defended"),
         ("moved_without_new_writes", "+imports-come-from-owners"),
         // Reproduces only with this seed.
         ("old_message_from_another_shard", "+left-slots-wait"),
-        // 7003 accepts the role that a stale message announces. Dropping the whole message would
-        // also fix this, but no version does that.
+        // 7003 accepts its peer's role from a stale message. Dropping the whole message would also
+        // fix this, but no version does that.
         ("old_message_hides_a_master", "+old-roles-are-dropped"),
-        // Broadcasting the role change immediately would also make the node follow the right
-        // master.
+        // Broadcasting the role change immediately would also fix this.
         ("own_messages", "+own-messages-are-dropped"),
-        // If masters could vote more often, the candidate would have received enough votes by that
-        // time anyway.
+        // A shorter cooldown between votes would also fix this, because the candidate would reach
+        // the quorum in time.
         ("vote_from_before_a_restart", "+votes-need-a-request"),
         // About one seed in twenty triggers this violation through a different cause.
         ("replica_of_a_dead_node", "+old-roles-are-dropped"),

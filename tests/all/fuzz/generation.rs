@@ -8,8 +8,7 @@ use redis_cluster_sim::fuzz::trial;
 use redis_cluster_sim::report::fuzz::replay;
 use redis_cluster_sim::rng::Seed;
 
-/// The default profile as written by version 0.1.0, which could not yet add nodes or change
-/// settings.
+/// The default profile from version 0.1.0, which did not support adding nodes or changing settings.
 const EARLIER_PROFILE: &str = include_str!("../../data/campaign/profile.toml");
 /// The test cases that version 0.1.0 generated from that profile for seeds 0 to 50.
 const EARLIER_PLANS: &str = include_str!("../../data/campaign/plans.txt");
@@ -92,8 +91,8 @@ fn generated_settings_differ_from_the_defaults() {
         let plans = drawn(version);
         assert!(plans.contains(&format!("repl-diskless-sync = {other}")), "{version}");
         assert!(!plans.contains("appendonly"), "{version}");
-        // A test case with an upgrade may start on an older version that has a different default,
-        // so skip those test cases.
+        // Skip test cases that start on an older version and upgrade, because the older version may
+        // have a different default.
         let version = format!("version = \"{version}\"");
         let is_own = |plan: &&str| plan.contains(&version);
         let own: Vec<&str> = plans.split("title = ").filter(is_own).collect();

@@ -1,4 +1,4 @@
-//! Tests that fuzzing detects a fix that was removed from a version, even when known weaknesses
+//! Tests that the fuzzer notices when a fix is removed from a version, even if known weaknesses
 //! violate the same invariant.
 
 use redis_cluster_sim::fuzz::campaign::{Campaign, ShrinkCache};
@@ -11,8 +11,7 @@ use redis_cluster_sim::rng::Seed;
 const PLANS: u64 = 2_000;
 const BATCH_SIZE: u64 = 250;
 
-/// Rules that must be tested on a version other than Valkey 9.1, because Valkey 9.1 has later rules
-/// that hide the effect of removing them.
+/// Rules that need a version other than Valkey 9.1, where newer rules would mask their removal.
 const VERSION_OVERRIDES: [(&str, &str); 6] = [
     ("epochs-are-told", "redis-8.10"),
     ("followers-tell-all", "redis-8.10"),
@@ -39,8 +38,8 @@ fn removal_is_detected(fix: RuleChange) -> bool {
     (0..PLANS).step_by(BATCH_SIZE as usize).any(|first| {
         let seeds: Vec<Seed> = (first..first + BATCH_SIZE).map(Seed).collect();
         tally.merge(&campaign.run(seeds).unwrap());
-        // Shrink only the violations attributed to the removed rule, because shrinking the known
-        // weaknesses would dominate the run time.
+        // Shrink only the violations caused by the removed rule. Shrinking the known weaknesses too
+        // would take most of the run time.
         let altered = Tally { altered: tally.altered.clone(), ..Tally::default() };
         let findings = campaign.findings(&altered, &mut cut, || true);
         findings.iter().any(|finding| finding.cause == ViolationCause::Altered(fix))

@@ -1,9 +1,9 @@
 //! Compares the logs of later Redis and Valkey versions with real ones, line by line.
 //!
-//! `tests/data/golden/versions` holds one recorded session per version, and a scenario that repeats
-//! it: six servers form a cluster, a master is killed, and it is restarted after the failover. Each
-//! simulated node must log the same lines at the same levels as the real one. Only lines with the
-//! same [`Subject`] must be in the same order.
+//! `tests/data/golden/versions` holds one recorded session per version, and a scenario that
+//! reproduces it. Six servers form a cluster, and then a master is killed and restarted after the
+//! failover. Each simulated node must log the same lines at the same levels as the real one. Order
+//! only matters among lines with the same [`Subject`].
 
 use std::collections::BTreeMap;
 
@@ -15,20 +15,19 @@ struct Recording {
     version: &'static str,
     /// The port of the first server. The others use consecutive ports.
     first_port: u16,
-    /// A seed that makes the simulated redis-cli assign replicas to the same masters as in the
-    /// recording. The assignment is random.
+    /// A seed that reproduces the recorded replica assignment, which redis-cli picks at random.
     seed: u64,
 }
 
 const NODES: [&str; 6] = ["A", "B", "C", "D", "E", "F"];
 
-/// The topic of a log line. Lines on different topics are triggered by different processes over
-/// separate connections, so their relative order is nondeterministic.
+/// The subject of a log line. Lines with different subjects are triggered by different processes,
+/// so they can appear in any order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
     /// The node's own actions, including replication with its master and replicas.
     Itself,
-    /// Changes of the cluster state, which also depend on the node's uptime.
+    /// Cluster state changes. Their timing also depends on the node's uptime.
     State,
     /// Output of a forked child process.
     Child,
@@ -81,7 +80,7 @@ const IGNORED: [&str; 8] = [
     "diverges from existing primary shard id",
 ];
 
-/// The strings that precede numbers that vary between sessions.
+/// Prefixes of the numbers that vary between sessions.
 const NUMBER_PREFIXES: [&str; 15] = [
     // Properties of the build and the host.
     "commit=",
@@ -104,9 +103,8 @@ const NUMBER_PREFIXES: [&str; 15] = [
     " fd=",
 ];
 
-/// Errors that end an attempt to connect to a dead master. A replica retries every second, so the
-/// number of attempts depends on timing. Right after the kill, the kernel may still accept the
-/// connection.
+/// Errors logged when a connection to a dead master fails. A replica retries every second, so their
+/// number depends on timing. Right after the kill, the kernel may still accept the connection.
 const FAILED_ATTEMPT: [&str; 2] =
     ["Error condition on socket for SYNC", "Failed to read response from the server"];
 
@@ -149,8 +147,8 @@ fn normalise(logs: &Logs, first_port: u16) -> BTreeMap<&'static str, String> {
             }
             let line = masked(&line, first_port);
             let subject = Subject::of(&line);
-            // Strip the role letter from the other subjects, because these lines may be logged
-            // before or after the node becomes a replica.
+            // Keep the role letter only for `Subject::Itself`. Other lines may be logged before or
+            // after the node becomes a replica.
             let text = if subject == Subject::Itself { &line } else { &line[2..] };
             kept.push((subject, text.to_owned()));
         }

@@ -208,7 +208,7 @@ fn the_owner_of_disputed_slots_claims_them_anew() {
 
 #[test]
 fn each_cause_of_trouble_is_named() {
-    // The second and the third master are down, and so is the only replica of the second.
+    // The second and third masters are down, and so is the second master's only replica.
     let third = ("16379 master - 0 1 3 connected", "16379 master,fail - 1 1 3 disconnected");
     let replica = ("16380 slave 2222", "16380 slave,fail 2222");
     let lost = diagnosis(&[&changed(&[DOWN, third, replica])]);
@@ -320,13 +320,13 @@ fn nodes_that_redis_cli_could_not_reach_have_to_start_again() {
         report.contains("10.0.0.1:6380 is down, which leaves 10.0.0.3:6379 without a replica"),
         "{report}"
     );
-    // The master only appears in its replica's entry, so it is unclear which of the two unreachable
-    // addresses belongs to the missing replica.
+    // Two addresses are unreachable, and the output does not show which one is the missing replica.
+    // The unreachable master is only mentioned in its own replica's entry.
     let text = check_without(&["10.0.0.3:6379", "10.0.0.3:6380"]);
     let findings = diagnosis(&[&text]).findings();
     let bare = findings.iter().find(|it| matches!(it.trouble, Problem::NoReplica(_))).unwrap();
     assert_eq!(bare.remedy.as_ref().map(|remedy| remedy.way), Some(RemedyKind::Ask));
-    // A connection error from an earlier command, to a server outside the cluster, is ignored.
+    // Connection errors from an earlier, unrelated command are ignored.
     let elsewhere = "$ redis-cli --cluster check 10.9.9.9:6379\nCould not connect to Redis at 10.9.9.9:6379: \
                      Connection refused\n$ redis-cli --cluster check 10.0.0.1:6379\n";
     assert_eq!(diagnosis(&[&(elsewhere.to_owned() + &check_without(&[]))]).troubles(), []);

@@ -38,8 +38,8 @@ fn creating_a_cluster_prints_the_same_5() {
         let ran = comparison.same_after(|| {}, &words, &[answer]);
         assert_eq!(ran.exit, 0);
     }
-    // If a node already owns a slot, it keeps that slot and gets none of its planned slots. The
-    // exit code is still 0.
+    // A node that already owns a slot keeps it, but gets none of the slots that redis-cli planned
+    // for it. The exit code is still 0.
     let words = create(3, &["--cluster-yes"]);
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let prepare = || {

@@ -38,8 +38,7 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    /// Runs a command that does not modify the cluster with both implementations, and compares the
-    /// results.
+    /// Runs a read-only command with both implementations and compares the results.
     fn same(&self, words: &[&str]) -> CliOutput {
         self.same_after(|| {}, words, &[])
     }

@@ -1,8 +1,8 @@
-//! Uses real servers to reproduce the weaknesses in `scenarios/found` that require a power loss.
-//! `sim verify` cannot inject a power loss.
+//! Reproduces the power-loss weaknesses from `scenarios/found` on real servers. `sim verify` cannot
+//! do this, because it cannot inject a power loss.
 //!
-//! Each test is named after its scenario, and recreates the state after the power loss by other
-//! means.
+//! Each test is named after its scenario. Instead of cutting the power, it recreates the state that
+//! a power loss would leave.
 #![allow(clippy::disallowed_methods)] // Real servers need the wall clock.
 
 use std::fs;
@@ -123,8 +123,8 @@ impl Cluster {
         reply.text().unwrap_or_default().lines().map(str::to_owned).collect()
     }
 
-    /// Returns the line for `other` in the listing of `node`, starting at the flags. The result is
-    /// empty if `node` does not know `other`.
+    /// Returns the entry for `other` in `node`'s CLUSTER NODES output, from the flags onwards.
+    /// Returns an empty string if `node` does not know `other`.
     fn sees(&self, node: usize, other: usize) -> String {
         let nodes = self.nodes(node);
         let line = nodes.iter().find(|line| line.starts_with(&self.ids[other]));

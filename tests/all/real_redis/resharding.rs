@@ -78,8 +78,7 @@ fn resharding_prints_the_same_9() {
         .concat(),
     );
 
-    // With the same source listed twice, the second SETSLOT fails and is not sent to the other
-    // nodes.
+    // If a source is listed twice, the second SETSLOT fails and never reaches the other nodes.
     let twice = format!("{a},{a}");
     let words = ["--cluster", "reshard", &first, "--cluster-from", &twice, "--cluster-to", &b];
     let words = [&words[..], &["--cluster-slots", "2", "--cluster-yes"]].concat();

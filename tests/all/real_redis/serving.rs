@@ -88,8 +88,8 @@ fn real_master_joins_votes_and_is_detected_as_failed() {
     let moved = servers.call(0, "GET b");
     assert_eq!(moved.error(), Some(format!("MOVED 3300 {virtual_address}").as_str()));
 
-    // This election needs the real master's vote, because only two of the four masters are
-    // simulated and alive.
+    // Only two simulated masters survive out of four masters in total, so the election needs the
+    // real master's vote.
     assert_eq!(served.sim(&format!("kill {victim}")), Reply::ok());
     wait_until(&mut served, &format!("{replica} sees {replica} master"));
     agree(7);

@@ -5,8 +5,8 @@ use std::fmt::Write;
 /// The name of each workload, and the number of writes per second that it sends to each master.
 const WORKLOADS: [(&str, u32); 2] = [("calm", 200), ("rush", 1_000)];
 
-/// The fsync latency of an in-memory file system. `ON_DISK` models the disk used for the recording,
-/// where the latency of 1,000 fsyncs had a median of 4.5 ms and a 90th percentile of 19 ms.
+/// The fsync latency of an in-memory file system. `ON_DISK` models the disk used for the recording
+/// (median 4.5 ms, p90 19 ms, over 1,000 fsyncs).
 const IN_MEMORY: &str = "0s";
 pub(crate) const ON_DISK: &str = "about 5ms";
 

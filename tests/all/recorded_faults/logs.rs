@@ -18,8 +18,7 @@ enum Aggregate {
     Last,
 }
 
-/// Each measure's name in the recording, the log line prefixes that it matches, and how the matches
-/// are aggregated.
+/// The measures, as (name in the recording, log line prefixes, aggregation).
 const MEASURES: [(&str, &[&str], Aggregate); 14] = [
     ("marking", &["Marking node"], Aggregate::Count),
     ("fail", &["Marking node", "FAIL message"], Aggregate::Last),
@@ -92,8 +91,8 @@ pub(crate) fn is_count(measure: &str) -> bool {
     MEASURES.iter().any(|(known, _, take)| *known == name && matches!(take, Aggregate::Count))
 }
 
-/// Runs a scenario and measures it. Timings are relative to the first step or log line whose first
-/// word is `fault`.
+/// Runs a scenario and returns its timings. Time zero is the first step or log line that starts
+/// with the word given in `fault`.
 #[track_caller]
 pub(crate) fn measure(text: &str, fault: &'static str, seed: u64) -> Measured {
     let plan = scenario::load("recorded.toml", text.as_bytes(), &[])

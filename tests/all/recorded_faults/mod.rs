@@ -1,8 +1,8 @@
 //! Compares the content and timing of log lines with real clusters during partitions, pauses,
 //! manual failovers and crashes.
 //!
-//! No parameter is fitted to these recordings. Each case runs on many simulated clusters, and the
-//! resulting distribution must match the real one within sampling error.
+//! The simulator was not tuned to these recordings. Each case runs on many simulated clusters, and
+//! the resulting distribution must match the real one within sampling error.
 
 mod cases;
 mod logs;
@@ -42,7 +42,7 @@ fn manual_failovers_match_real_clusters() {
 fn paused_masters_match_real_clusters() {
     recorded::assert_like_real([1, 2, 4, 8].map(|seconds| {
         let (name, wait) = (format!("pause-{seconds}000"), format!("wait {seconds}s"));
-        // Only the 8 s pause always causes a failover.
+        // Only the 8 s pause is guaranteed to cause a failover.
         let seen =
             if seconds == 8 { "wait until all sees {m0} replica within 5s" } else { "wait 1ms" };
         on_one_host(&name, "pause", &["pause {m0}", &wait, "resume {m0}", seen, "wait 12s"])
@@ -63,7 +63,8 @@ fn master_loss_matches_real_clusters() {
 fn failovers_with_9_to_48_nodes_match_real_clusters() {
     recorded::assert_like_real([(3, 2), (9, 1), (15, 1), (24, 1)].map(|(masters, replicas)| {
         let name = format!("nodes-{}", masters * (1 + replicas));
-        // Measure from the first FAIL, because the time until then depends on real cron jitter.
+        // Measure from the first FAIL, because the detection time depends on cron jitter on the
+        // real servers.
         let case = on_one_host(&name, "Marking", &["kill {m0}", "wait 9s"]);
         Case { masters, replicas, syncs: &[ON_DISK], ..case }
     }));

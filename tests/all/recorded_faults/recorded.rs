@@ -7,8 +7,8 @@ use super::cases::Case;
 use super::logs::{Measured, is_count, measure};
 use crate::bands::{EXEC_MS as LATE_MS, ks_p_value};
 
-/// The recorded measurements: one line per case and measure, with a value for each real run in
-/// which the event occurred.
+/// The recorded measurements, one line per case and measure. A line has one value per real run,
+/// omitting runs in which the event did not occur.
 const REAL: &str = include_str!("../../data/faults.csv");
 
 /// The significance level. A smaller p-value fails the test.
@@ -22,7 +22,7 @@ const RUNS_PER_LARGE_SAMPLE: usize = 2;
 /// the event is compared.
 const MIN_SAMPLES: usize = 5;
 
-/// The values that real clusters produced for one measure of a case.
+/// The real samples for one measure of a case.
 struct Real {
     measure: &'static str,
     runs: usize,

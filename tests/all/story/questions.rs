@@ -216,8 +216,8 @@ fn natural_language_questions_are_parsed() {
     }
 }
 
-/// If the nodes are never all down at the same time, the question `cluster fail` is taken to mean
-/// that at least one node is down.
+/// If there is no moment when all nodes are down, `cluster fail` falls back to matching any node
+/// that is down.
 #[test]
 fn the_cluster_fails_when_a_node_refuses_clients() {
     let file = common::path("scenarios/partition.toml");

@@ -36,7 +36,8 @@ impl TerminalCluster {
         let mut cluster = TerminalCluster::new(start, seed, cli_seed);
         for number in 0..toy.nodes.len() {
             let started = cluster.world.start(NodeNo(number as u32));
-            // Starting fails harmlessly if the recording passes the same address more than once.
+            // If the recording repeats an address, the duplicate node fails to start, which is
+            // harmless.
             assert!(matches!(started, Ok(()) | Err(FaultError::AddressInUse)), "{started:?}");
         }
         cluster.run(Span::secs(6));
@@ -195,8 +196,8 @@ fn set_slot(slot: u16, state: &[&str]) -> Args {
     args([&["CLUSTER", "SETSLOT", &slot], state].concat())
 }
 
-/// Searches for a seed with which the entry node lists its peers in the same order as in `toy`.
-/// Falls back to seed 1 if there are too many nodes.
+/// Finds a seed that makes the entry node list its peers in the same order as `toy`. Falls back to
+/// seed 1 if there are too many nodes.
 pub fn seed_for_order(toy: &ToyCluster) -> u64 {
     let first = toy.order.first();
     let reference = first.and_then(|first| toy.nodes.iter().position(|n| n.address == *first));
@@ -230,9 +231,8 @@ pub fn seed_for_order(toy: &ToyCluster) -> u64 {
     (1..=tries).find(has_order).unwrap_or(1)
 }
 
-/// Returns a copy of `toy` in which every slot is assigned and stable, or `None` if no such copy is
-/// needed. The nodes have to start in that state if, for example, keys must be written to an
-/// uncovered slot.
+/// Returns a copy of `toy` with every slot assigned and stable, or `None` if the setup does not
+/// need one. For example, keys can only be written to a slot while it is still assigned.
 fn healed(toy: &ToyCluster) -> Option<ToyCluster> {
     let covered: SlotSet = toy.nodes.iter().flat_map(|node| node.slots.iter()).collect();
     let has_keys = toy.nodes.iter().any(|node| node.keys.slots().next().is_some());

@@ -15,7 +15,7 @@ pub struct Transcript {
     pub words: Vec<String>,
     pub shell: Shell,
     pub typed: Typed,
-    /// Everything between the command and the exit code.
+    /// The command's output, as recorded.
     pub output: String,
     pub exit: u8,
 }
@@ -153,9 +153,8 @@ impl Transcript {
         order
     }
 
-    /// Sets the slots that the output warns about to migrating or importing. The peer for each slot
-    /// is the node that has the slot in the opposite state. If there is no such node, the slot
-    /// owner or any other node is used.
+    /// Opens the slots that the output reports as migrating or importing. A slot's peer is the node
+    /// that has it in the opposite state, falling back to the slot owner or any other node.
     pub fn open_slots(&self, toy: &mut ToyCluster) {
         for line in strip_colours(&self.output) {
             let Some(rest) = line.strip_prefix("[WARNING] Node ") else { continue };
@@ -173,8 +172,8 @@ impl Transcript {
                 let other = others().find(opposite).or_else(|| others().find(owner));
                 let other = other.or_else(|| others().next()).unwrap().id.clone();
                 toy.nodes[me].open.insert(slot, (arrow, other.clone()));
-                // The peer may have been paired with a third node earlier, so pair it with this
-                // node instead.
+                // Point the peer back at this node, in case it was paired with another node
+                // earlier.
                 let own_id = toy.nodes[me].id.clone();
                 if let Some(node) = toy.nodes.iter_mut().find(|node| node.id == other)
                     && let Some((_, towards)) = node.open.get_mut(&slot)
@@ -185,8 +184,8 @@ impl Transcript {
         }
     }
 
-    /// Builds the empty servers for a recording of `create`. The node order is taken from the final
-    /// cluster check, and the time needed to join is taken from the number of progress dots.
+    /// Builds the empty servers for a recording of `create`. Infers the node order from the final
+    /// cluster check, and the join time from the number of progress dots.
     pub fn empty_nodes(&self) -> ToyCluster {
         let mut listed: Vec<Vec<ToyNode>> = vec![Vec::new()];
         for line in strip_colours(&self.output) {

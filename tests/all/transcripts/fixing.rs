@@ -40,7 +40,8 @@ fn a_fix_after_a_failed_fix_12_3() {
     same_output(name, name, |toy| toy.fill(21711, 600, 2));
 }
 
-/// Sets the clock so that redis-cli's first random choice among three masters is `master`.
+/// Sets the clock, which seeds redis-cli's RNG, so that it picks `master` first out of three
+/// masters.
 fn seed_to_pick(toy: &mut ToyCluster, master: u32) {
     toy.depends_on_rng = true;
     toy.second = (0..).find(|&second| toy.first_random(second, 3) == master).unwrap();
@@ -107,7 +108,7 @@ fn nodes_that_do_not_agree_12_1() {
     }
 }
 
-/// MIGRATE fails with a redirection to the new owner because the slot is not open.
+/// The slot is not open, so MIGRATE fails with a MOVED error that points to the new owner.
 #[test]
 fn disputed_slots_12_4() {
     let name = "fix-multiple-owners";

@@ -24,8 +24,8 @@ fn replay(name: &str, transcript: &Transcript, toy: &mut ToyCluster) -> u8 {
     exit
 }
 
-/// Replays recording `name` and compares the output. The cluster is built from recording
-/// `described_in` and then adjusted by `prepare`.
+/// Replays the recording `name` and compares the output. The cluster is reconstructed from the
+/// recording `described_in`, then passed to `prepare`.
 fn same_output(
     name: &str,
     described_in: &str,
@@ -43,7 +43,7 @@ fn same_output(
     toy
 }
 
-/// Replays each recording against the cluster described in its own output.
+/// Replays each recording against a cluster reconstructed from its output.
 fn as_described(names: &[&str]) {
     for name in names {
         same_output(name, name, |_| {});

@@ -82,8 +82,8 @@ fn refusals_9() {
     );
 }
 
-/// Creates the same keys in slot 0 on the first two servers, with the values `source_value` and
-/// `target_value` respectively.
+/// Writes conflicting keys to slot 0: `source_value` on the first server and `target_value` on the
+/// second.
 fn collide(toy: &mut ToyCluster, source_value: &str, target_value: &str, keys: &[&str]) {
     for (port, value) in [(21711, source_value), (21712, target_value)] {
         for key in keys {

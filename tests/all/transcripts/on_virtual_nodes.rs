@@ -10,8 +10,8 @@ use crate::support::transcript::Transcript;
 /// The number of redis-cli seeds to try if the output depends on its RNG.
 const CLI_SEEDS: u64 = 12;
 
-/// The maximum cluster size for which it is feasible to search for a seed that reproduces the
-/// recorded node order.
+/// Above this cluster size, it takes too long to find a seed that reproduces the recorded node
+/// order.
 const MAX_ORDERED_NODES: usize = 6;
 
 const NO_PASSWORDS: &str = "simulated nodes do not support passwords";

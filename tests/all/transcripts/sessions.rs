@@ -23,7 +23,7 @@ use crate::support::masking::sort_by_address;
 
 /// A recorded command and its output.
 struct Section {
-    /// The time since the first section.
+    /// The time offset from the first section.
     at: Span,
     title: String,
     text: String,
@@ -173,13 +173,13 @@ impl Session {
         if title == "note" {
             self.run_until(at);
             self.apply_note(&section.text);
-            // Delay the remaining sections by the time that the action took.
+            // Shift the remaining sections by however long the action took.
             let late = self.world.now().since(at);
             self.start += late;
             return None;
         }
         if let Some((_, words)) = title.split_once("-cli --cluster ") {
-            // The timestamp marks the end of the command, so start it earlier.
+            // The timestamp was recorded when the command finished, so start the command early.
             let took = Span::millis(if words.starts_with("create") { 2_000 } else { 1_200 });
             self.run_until(Time(at.0.saturating_sub(took.as_micros())));
             let printed = self.redis_cli(&format!("--cluster {words}"));
@@ -217,7 +217,7 @@ fn normalise(title: &str, text: &str, ports: &Ports) -> Vec<String> {
         .filter(|line| !line.chars().all(|c| c == '.'))
         .collect();
     if is_tool {
-        // The recording has stderr before stdout.
+        // In the recording, stderr comes before stdout.
         lines.sort_by_key(|line| !line.starts_with("Could not connect"));
     } else {
         // Nodes are listed in hash table order.
@@ -230,11 +230,11 @@ fn normalise(title: &str, text: &str, ports: &Ports) -> Vec<String> {
     lines
 }
 
-/// Counters for message types that depend on which node detects an event first.
+/// Message counters whose values depend on which node detects an event first.
 const RACY_COUNTERS: [&str; 3] = ["_messages_fail_", "_messages_update_", "_messages_auth-"];
 
-/// Commands whose replies contain timestamps and offsets on separate lines. These replies also omit
-/// replicas with an offset of 0.
+/// Commands whose replies print each timestamp and offset on its own line. The replies also omit
+/// replicas whose offset is 0.
 const TIMES: [&str; 5] =
     ["cluster slots", "cluster links", "cluster shards", "cluster migration", "getslotmigrations"];
 
@@ -251,7 +251,7 @@ const TRANSIENT_STATES: [&str; 9] = [
     "takeover",
 ];
 
-/// The strings that precede numbers that depend on timing.
+/// Prefixes of timing-dependent numbers.
 const VOLATILE_PREFIXES: [&str; 5] = [
     ",lag=",
     "master_repl_offset:",

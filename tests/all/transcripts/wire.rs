@@ -82,7 +82,7 @@ fn shorten(line: &str) -> String {
 const A: &str = "110c0352be94d74f10fe4ba4c95f25090564849b";
 const B: &str = "d8012c25d37199bd64128028892c4c2a70f79ac2";
 
-/// Builds three masters, with the slots below `first` moved from the first master to the last.
+/// Builds a three-master cluster in which the slots below `first` have moved to the last master.
 fn three(first: u16) -> ToyCluster {
     toy(&[
         (21701, A, Slots(&format!("{first}-5460"))),
@@ -236,14 +236,14 @@ fn fix_uncovered_and_disputed_slots_12_3_12_4() {
         let error = Reply::Error("MOVED 800 127.0.0.1:21711".into());
         toy.at(21712).scripted.push(("MIGRATE".into(), 0, error));
     };
-    // The recording omits COUNTKEYSINSLOT except for the disputed slot and its neighbours.
+    // The recording includes COUNTKEYSINSLOT only for the disputed slot and its neighbours.
     same_wire_if(name, broken(), dispute, |line| {
         let queried = line.rsplit_once(" COUNTKEYSINSLOT ").map(|(_, slot)| slot.parse::<u16>());
         queried.is_none_or(|slot| (799..=801).contains(&slot.unwrap()))
     });
 }
 
-/// Builds empty nodes. Once joined, they are listed in the order given by `listed`.
+/// Builds empty nodes. `listed` sets their CLUSTER NODES order after they join.
 fn empty_nodes(ports: std::ops::RangeInclusive<u16>, listed: &[u16]) -> ToyCluster {
     let nodes =
         ports.map(|port| ToyNode::new(&format!("{port:0<40}"), &format!("127.0.0.1:{port}")));

@@ -137,7 +137,8 @@ fn compare(cluster: &RandomCluster, fault: &str) {
         assert!(cluster.shards.contains(&(first.number(), last.number())));
         let (lasted, is_over) = observed.outage(first.number());
         assert_eq!(answer.trial.always_serves(&[shard]), is_over, "slot {first}: {shown}");
-        // An outage that never ends lasts as long as the run, so its duration is not comparable.
+        // Only compare durations if the outage ended. Otherwise, the duration depends on the length
+        // of the run.
         if is_over {
             assert_eq!(answer.trial.outage(&[shard]).worst(), lasted, "slot {first}: {shown}");
         }

@@ -57,9 +57,8 @@ fn one_of_three_masters_is_not_a_quorum() {
     );
 }
 
-/// With only half of the masters left, a replica can only be promoted with TAKEOVER. Using the
-/// current epoch from the listing ensures that the other nodes accept the replica's new config
-/// epoch.
+/// With only half of the masters left, promoting a replica requires TAKEOVER. The simulation must
+/// use the current epoch from the listing, or the other nodes would reject the new config epoch.
 #[test]
 fn a_takeover_is_advised_for_either_of_two_masters_8_5_1() {
     let two = "\
@@ -76,8 +75,8 @@ fn a_takeover_is_advised_for_either_of_two_masters_8_5_1() {
     }
 }
 
-/// The fault can be given as separate arguments, and a host can be analysed even if one of its
-/// nodes is already down.
+/// Checks that the fault can be split across several arguments, and that a host with a dead node
+/// can still be analysed.
 #[test]
 fn each_host_gets_an_answer_although_a_process_is_dead() {
     let listing = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/whatif/a-dead-process.txt");
@@ -131,7 +130,7 @@ fn data_loss_on_restart_advises_aof() {
     assert!(matches!(advice, Some(Advice::AppendOnly { lost }) if lost.worst() == 0), "{advice:?}");
 }
 
-/// The outage starts later than the fault, because a partition is only detected after the node
+/// The outage does not start right away, because a partition is only detected after the node
 /// timeout.
 #[test]
 fn a_recovery_is_counted_from_the_fault() {

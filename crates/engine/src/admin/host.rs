@@ -102,7 +102,7 @@ pub trait Host {
         self.call(connection, command).await.map(Into::into)
     }
 
-    /// Returns the reason that a connection was lost.
+    /// Returns the cause of a connection loss.
     fn loss(&self, _: Connection) -> ConnectionLoss {
         ConnectionLoss::Closed
     }

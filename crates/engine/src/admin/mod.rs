@@ -3,7 +3,8 @@
 //!
 //! The client is written as sequential `async fn`s against the [`Host`] trait, which is its only
 //! interface to the simulation. It reproduces the commands, output, prompts and delays of the real
-//! program, including its bugs. Its rules are numbered separately from the server's (`cli §9.2`).
+//! program, including its bugs. Citations for the client have a `cli` prefix (`cli §9.2`) and are
+//! numbered separately from those for the server.
 //!
 //! Shell filters such as `grep` are implemented in `sim_scenario::shell`.
 //!
@@ -52,7 +53,7 @@ pub struct Shell {
 pub enum CliRunError {
     #[error("`{0}` is not simulated")]
     Unsupported(String),
-    /// Input is at EOF, so `redis-cli` would repeat the prompt forever (cli §2.9).
+    /// Stdin is at EOF, so `redis-cli` would repeat the prompt forever (cli §2.9).
     #[error("no input for the prompt `{0}`: redis-cli would repeat it forever")]
     AsksForEver(String),
 }
@@ -85,8 +86,8 @@ pub fn initial_addresses(words: &[String]) -> Vec<Address> {
     }
 }
 
-/// Returns the option that selects an unsupported mode, such as `--scan`, if argument parsing
-/// reaches one.
+/// Returns the first option that selects an unsupported mode, such as `--scan`. Returns `None` if
+/// there is none or parsing stops before it.
 #[must_use]
 pub fn unsimulated_mode(words: &[String]) -> Option<String> {
     match ToolOptions::parse(words, &Shell::default(), ToolRelease::ANY) {

@@ -131,7 +131,7 @@ pub(super) struct ClusterOptions {
     pub(super) from_ask_password: bool,
 }
 
-/// The reason that argument parsing ended early.
+/// Why argument parsing stopped early.
 #[derive(Debug)]
 pub(super) enum OptionError {
     /// An error to print to stderr before exiting with status 1.

@@ -1,7 +1,7 @@
 //! Encoding and decoding of cluster bus packets in the real wire format (§4.2).
 //!
-//! A typed packet holds the same fields as a real one and has the same size on the wire. Use
-//! [`length`] to split a stream into packets and [`decode`] to parse each one.
+//! A decoded packet has the same fields and wire size as a real one. Use [`length`] to split a
+//! stream into packets and [`decode`] to parse each one.
 
 mod extensions;
 

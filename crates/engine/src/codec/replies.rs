@@ -6,7 +6,7 @@ use sim_store::resp::Reply;
 use sim_store::resp3::{self, Frame};
 use sim_store::text::number;
 
-/// The maximum nesting depth of arrays. Cluster commands need less than half of this.
+/// The maximum nesting depth of arrays. Replies to cluster commands stay well below this limit.
 const DEPTH_MAX: usize = 9;
 
 /// An error from decoding a RESP reply.

@@ -24,7 +24,7 @@ const EPHEMERAL_COUNT: u32 = 28_232;
 pub enum EndState {
     /// The connection has not been accepted on this side yet.
     Absent,
-    /// The connect is in progress.
+    /// The handshake is in progress.
     Connecting,
     Open,
     /// The socket was closed locally, or the peer's close was received.
@@ -49,11 +49,12 @@ pub(crate) struct ConnectionEnd {
     pub(crate) impaired: bool,
     /// Whether the return path is blocked, so that no ACKs arrive.
     pub(crate) return_blocked: bool,
-    /// Whether it has already been recorded that this end sent traffic over the impaired path.
+    /// Whether this end's use of the impaired path has already been recorded.
     pub(crate) hit: bool,
 }
 
-/// Sentinel values of `site_code`, for the default client site and for an address that has no node.
+/// Sentinel values for `site_code`. `CLIENTS` is the default client site, and `NOWHERE` is an
+/// address with no node.
 const CLIENTS: u32 = u32::MAX;
 const NOWHERE: u32 = u32::MAX - 1;
 /// The offset added to a node number to encode `Site::Beside`.
@@ -82,7 +83,8 @@ impl ConnectionEnd {
         }
     }
 
-    /// Returns a unique number for this end's site. 0 means no site and 1 is the client site.
+    /// Returns a unique number for this end's site: 0 for no site, 1 for the client site, and
+    /// higher numbers for the rest.
     #[inline]
     fn number(&self) -> u64 {
         self.site_code.wrapping_add(2).into()
@@ -176,14 +178,14 @@ impl TcpConnection {
         &mut self.ends[link.side()]
     }
 
-    /// Returns the arrival time of the last message sent from an end.
+    /// Returns the arrival time of the last message sent in this direction.
     #[inline]
     pub(crate) fn last_arrival(&self, from: LinkId) -> Time {
         self.last_arrivals[from.side()]
     }
 
-    /// Delays an arrival time if necessary so that messages arrive in order, and records the
-    /// result.
+    /// Returns the arrival time of the next message, delayed if necessary to preserve ordering, and
+    /// records it.
     #[inline]
     pub(crate) fn in_order(&mut self, from: LinkId, at: Time) -> Time {
         let last = &mut self.last_arrivals[from.side()];
@@ -191,7 +193,7 @@ impl TcpConnection {
         *last
     }
 
-    /// Returns the messages buffered in the kernel at an end.
+    /// Returns the kernel send buffer for one end of the connection.
     #[inline]
     pub(crate) fn held(&self, from: LinkId) -> &HeldList {
         &self.held[from.side()]

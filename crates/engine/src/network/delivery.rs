@@ -1,5 +1,5 @@
-//! Decides whether a message is delivered, buffered or dropped. This decision is not made anywhere
-//! else.
+//! Decides whether a message is delivered, buffered or dropped. All such decisions go through this
+//! module.
 
 use crate::network::NetworkConfig;
 use crate::network::graph::Path;
@@ -37,7 +37,7 @@ pub struct SendContext {
     pub now: Time,
     pub path: Path,
     pub latency: SmoothNoise,
-    /// If the return path is cut, the send time of the first unacknowledged message.
+    /// The send time of the first unacknowledged message, if the return path is cut.
     pub unanswered_since: Option<Time>,
     pub receiver: Receiver,
     /// Whether earlier messages in this direction are still buffered. If so, the new message must

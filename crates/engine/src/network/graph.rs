@@ -81,7 +81,7 @@ impl fmt::Display for Path {
     }
 }
 
-/// A fast hasher for site pairs and ports. It has no random key, so lookups perform the same on
+/// A fast hasher for site pairs and ports. It is not randomly seeded, so performance is the same on
 /// every machine.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SiteHasher(u64);
@@ -126,10 +126,10 @@ impl Hasher for SiteHasher {
     }
 }
 
-/// The largest number of sites for which paths are also cached in a dense matrix.
+/// Paths are also cached in a dense matrix if there are at most this many sites.
 const MAX_DENSE_SITES: usize = 64;
 
-/// The set of sites and the impaired paths between them.
+/// The network graph. Its vertices are sites and its edges are impaired paths.
 #[derive(Debug, Clone)]
 pub struct Paths {
     graph: GraphMap<Site, Path, Directed, BuildHasherDefault<SiteHasher>>,
@@ -293,8 +293,8 @@ impl Paths {
         format!("{dot:?}")
     }
 
-    /// Returns the strongly connected components of the nodes, sorted. A single component means
-    /// there is no partition.
+    /// Returns the strongly connected components of the node graph, in sorted order. A single
+    /// component means there is no partition.
     #[must_use]
     pub fn sides(&self) -> Vec<Vec<NodeNo>> {
         let reachable =

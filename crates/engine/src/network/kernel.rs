@@ -5,7 +5,7 @@
 
 use sim_store::time::{Span, Time};
 
-/// The Linux version. Only versions that differ in their TCP timing are distinguished.
+/// The Linux kernel version. Versions with the same TCP timing share a variant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Kernel {
     /// Linux 6.5 and later, where the first few SYN retries are one second apart.
@@ -138,7 +138,8 @@ impl RetransmitSchedule {
         })
     }
 
-    /// Returns the first retransmission at or after `now` for a message first sent at `sent`.
+    /// Returns the next retransmission time at or after `now`. `sent` is the message's original
+    /// send time.
     #[must_use]
     pub fn next(self, sent: Time, now: Time) -> Time {
         if !self.back_off {
@@ -148,9 +149,8 @@ impl RetransmitSchedule {
         self.times(sent).find(|&at| at >= now).unwrap_or(now)
     }
 
-    /// Returns the time at which a sender stops sending new data if it receives no ACKs. Normally,
-    /// this happens at the first retransmission timeout. With Nagle's algorithm, it happens
-    /// immediately.
+    /// Returns the time at which a sender stalls if no ACKs arrive. This is normally the first
+    /// retransmission timeout, but with Nagle's algorithm the sender stalls immediately.
     #[must_use]
     pub fn stalls_at(self, sent: Time) -> Time {
         match self.segments {

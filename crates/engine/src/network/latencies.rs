@@ -8,8 +8,8 @@ const CACHE_SIZE: usize = 256;
 /// The key of an empty cache entry.
 const EMPTY_KEY: u64 = u64::MAX;
 
-/// A direct-mapped cache of latencies. Deriving a latency from the seed is too slow to do for every
-/// segment.
+/// A direct-mapped cache of latencies. Deriving the latency from the seed for every segment would
+/// be too slow.
 #[derive(Debug, Clone)]
 pub(crate) struct Latencies {
     all: NoiseFamily,

@@ -11,7 +11,7 @@ use sim_store::resp3::Frame;
 
 /// A message sent over a connection.
 ///
-/// Large payloads are boxed so that the event queue only moves two words.
+/// Large payloads are boxed to keep a message down to two words in the event queue.
 #[derive(Debug, Clone)]
 pub enum Message {
     /// The final ACK of the three-way handshake, which makes the connection visible to the
@@ -30,7 +30,7 @@ pub enum Message {
     Reset,
 }
 
-/// The purpose of a connection, with the handle that the connecting side uses for it.
+/// The type of a connection. Some variants carry the connecting side's handle for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// A cluster bus link (§3), with the peer's index in the connecting node's table.

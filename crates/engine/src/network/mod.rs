@@ -141,7 +141,7 @@ pub enum Sent {
     Arrives(Time, Message),
     /// The message is buffered in the sender's kernel.
     Held,
-    /// The message is buffered until an ACK arrives. The ACK arrives no later than the given time.
+    /// The message is buffered until an ACK arrives, at the given time or earlier.
     HeldUntil(Time),
     /// The message is dropped.
     Lost(Message),
@@ -163,7 +163,7 @@ pub enum Probe {
 /// The outcome of sending a SYN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Attempt {
-    /// The SYN arrives at the given time, and a process is currently listening.
+    /// A process is listening, and the SYN arrives at the given time.
     Arrives(Time),
     /// No process is currently listening, and the refusal arrives at the given time.
     Unheard(Time),

@@ -23,7 +23,7 @@ pub struct Pass {
 pub(crate) struct Nagle {
     /// The time of the connecting side's last write.
     written: Time,
-    /// The time in microseconds between the last write and its ACK, unless a reply arrives first.
+    /// The delay in microseconds until the last write is ACKed. A reply may acknowledge it sooner.
     round_trip: u32,
     /// The event loop iteration of the last write.
     pass: u8,
@@ -59,8 +59,8 @@ impl Nagle {
         self.acknowledged_at(at + back);
     }
 
-    /// Records that the accepting side sent a message. The message also acknowledges the connecting
-    /// side's last write, provided that the write had already arrived.
+    /// Records a message from the accepting side. If the connecting side's last write has already
+    /// arrived, the ACK is piggybacked on this message.
     #[inline]
     pub(crate) fn answered(&mut self, now: Time, received: Time, arrival: Time) {
         if now < received {
@@ -99,13 +99,13 @@ mod tests {
         Pass { at: at(ms), number: 0 }
     }
 
-    /// Sends a message at `ms` and returns the milliseconds until the next one can be sent.
+    /// Sends a message at time `ms` and returns how many milliseconds the next one has to wait.
     fn acknowledged_after(nagle: &mut Nagle, ms: u64) -> u64 {
         nagle.sent(pass(ms), at(ms), BACK, TimerWheel::default());
         nagle.may_send_at(pass(ms + 1)).since(at(ms)).as_millis()
     }
 
-    /// Returns a connection on which a prompt reply was sent at 10 ms.
+    /// Returns a connection whose accepting side replied promptly at 10 ms.
     fn answered() -> Nagle {
         let mut nagle = Nagle::default();
         assert_eq!(acknowledged_after(&mut nagle, 10), 1, "the first ACK should be immediate");

@@ -37,7 +37,7 @@ impl PortService {
 pub(crate) struct Port {
     pub(crate) ip: IpAddr,
     pub(crate) number: u16,
-    /// The node that this port routes to, whether or not a process is listening.
+    /// The node that owns this port, whether or not a process is listening.
     pub(crate) owner: Option<NodeNo>,
     listener: Option<PortListener>,
 }
@@ -51,7 +51,7 @@ pub(crate) struct PortListener {
 }
 
 impl Port {
-    /// Returns the listener on this port if it serves this kind of connection.
+    /// Returns the port's listener if it accepts this kind of connection.
     #[inline]
     pub(crate) fn listener(&self, kind: Kind) -> Option<PortListener> {
         self.listener.filter(|listener| listener.service == PortService::of(kind))
@@ -106,7 +106,7 @@ impl Ports {
         self.port_mut(ip, port).owner.get_or_insert(node);
     }
 
-    /// Returns the node that a port routes to.
+    /// Returns the node that owns a port.
     pub(crate) fn owner(&self, ip: IpAddr, port: u16) -> Option<NodeNo> {
         self.all[self.numbers.get_index_of(&(bits(ip), port))?].owner
     }

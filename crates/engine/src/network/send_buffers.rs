@@ -45,7 +45,7 @@ impl Held {
         self.entries.iter().filter_map(|entry| entry.message.as_ref())
     }
 
-    /// Appends a message that was sent at `sent`, during the event `sent_by`.
+    /// Appends a message, along with its send time and the event that sent it.
     pub(crate) fn push(
         &mut self,
         list: &mut HeldList,

@@ -24,11 +24,11 @@ use sim_node::effect::{LinkEnd, LinkId};
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{EventId, Span, Time};
 
-/// The time at which a connection first sent traffic over each impaired path after the paths last
-/// changed. If several connections did so, the latest time is kept.
+/// The time of first use of each impaired path since the last network change. Each connection
+/// records its own first use, and the latest one is kept.
 type FirstHits = IndexMap<(Site, Site), Time, BuildHasherDefault<SiteHasher>>;
 
-/// All connections and the paths they run over.
+/// The connections and network paths.
 #[derive(Debug, Clone)]
 pub struct Network {
     config: NetworkConfig,
@@ -43,12 +43,12 @@ pub struct Network {
     clients_address: AddressIx,
     ports: Ports,
     held: Held,
-    /// For each sender whose return path is cut, the send time of its first unacknowledged message.
+    /// The send time of the first unacknowledged message for each sender whose return path is cut.
     unacked_since: BTreeMap<LinkId, Time>,
     /// The nodes whose machines are powered off.
     powered_off: BTreeSet<NodeNo>,
     hits: FirstHits,
-    /// The connection ends whose buffered messages are held back until `resume` is called.
+    /// The connection ends that may not send until `resume` is called.
     stopped: BTreeSet<LinkId>,
 }
 
@@ -94,8 +94,8 @@ impl Network {
         &self.paths
     }
 
-    /// Returns true if every path is intact and no message has been buffered for longer than it
-    /// takes a delayed ACK to arrive.
+    /// Returns true if every path is intact and no message has been buffered for longer than a
+    /// delayed ACK would take.
     pub(crate) fn is_healthy(&self, now: Time) -> bool {
         let acknowledged_by = Time(now.0.saturating_sub(Span::millis(100).0));
         self.paths.all_intact()
@@ -177,8 +177,7 @@ impl Network {
         &mut self.ports
     }
 
-    /// Sends a message from one end of a connection. `by` is the event during which the process
-    /// wrote it.
+    /// Sends a message from one end of a connection. `by` is the event that caused the send.
     #[inline]
     pub(crate) fn send(&mut self, pass: Pass, by: EventId, from: LinkId, message: Message) -> Sent {
         let now = pass.at;
@@ -254,7 +253,8 @@ impl Network {
         self.refresh_both_ends(opener);
     }
 
-    /// Opens the connecting end. Returns false if it was closed during the handshake.
+    /// Marks the connecting end as established. Returns false if it was closed during the
+    /// handshake.
     pub(crate) fn establish(&mut self, opener: LinkId) -> bool {
         let end = self.connection_mut(opener).end_mut(opener);
         let is_connecting = end.state == EndState::Connecting;
@@ -275,12 +275,13 @@ impl Network {
         self.held.push(list, now, by, message);
     }
 
-    /// Holds back the messages in a connection end's send buffer until `resume` is called.
+    /// Stops sending on a connection end. Messages stay in the send buffer until `resume` is
+    /// called.
     pub(crate) fn stop(&mut self, from: LinkId) {
         self.stopped.insert(from);
     }
 
-    /// Allows a stopped connection end to send again.
+    /// Resumes sending on a connection end after `stop`.
     pub(crate) fn resume(&mut self, from: LinkId) {
         self.stopped.remove(&from);
     }
@@ -292,13 +293,13 @@ impl Network {
         !self.stopped.is_empty() || !self.connection(from).held(from).is_empty()
     }
 
-    /// Returns true if a connection end's buffered messages are being held back.
+    /// Returns true if outgoing messages are on hold at this end of the connection.
     #[inline]
     pub(crate) fn is_stopped(&self, from: LinkId) -> bool {
         !self.stopped.is_empty() && self.stopped.contains(&from)
     }
 
-    /// Returns the stopped connection ends that send from site `from` to site `to`.
+    /// Returns the stopped connection ends on the path from one site to another.
     pub(crate) fn stopped_between(&self, from: Site, to: Site) -> Vec<LinkId> {
         let matches_sites = |link: &&LinkId| {
             let connection = self.connection(**link);
@@ -308,8 +309,8 @@ impl Network {
         self.stopped.iter().filter(matches_sites).copied().collect()
     }
 
-    /// Returns true if a message sent now would be buffered because the end is connecting, stopped
-    /// or cut off.
+    /// Returns true if a message sent now would be buffered because the connection is still being
+    /// established, is on hold or is cut.
     pub(crate) fn is_held_back(&self, from: LinkId) -> bool {
         let is_connecting = self.connection(from).end(from).state == EndState::Connecting;
         is_connecting || self.is_stopped(from) || self.is_closed_either_way(from)
@@ -338,9 +339,8 @@ impl Network {
         Some(since + life)
     }
 
-    /// Returns the time of a connection end's next retransmission, along with the time at which its
-    /// oldest buffered message was sent. Returns `None` if there is nothing to send or the peer is
-    /// unreachable.
+    /// Returns the next retransmission time and the send time of the oldest buffered message.
+    /// Returns `None` if there is nothing to send or the peer is unreachable.
     pub(crate) fn resends_at(&self, now: Time, from: LinkId) -> Option<(Time, Time)> {
         let connection = self.connection(from);
         let since = self.held.oldest(connection.held(from))?;
@@ -356,8 +356,8 @@ impl Network {
         ))
     }
 
-    /// Modifies the paths and returns the connection ends that can now retransmit. Each end is
-    /// paired with its result from `resends_at`.
+    /// Modifies the paths. Returns the connection ends that can now retransmit, along with their
+    /// `resends_at` times.
     pub(crate) fn change_paths(
         &mut self,
         now: Time,
@@ -378,8 +378,8 @@ impl Network {
         self.powered_off.insert(node);
     }
 
-    /// Powers a machine on and returns the connection ends that will retransmit data to it. Each
-    /// end is paired with its result from `resends_at`.
+    /// Powers a machine on. Returns the connection ends that will retransmit to it, along with
+    /// their `resends_at` times.
     pub(crate) fn power_on(&mut self, now: Time, node: NodeNo) -> Vec<(LinkId, Time, Time)> {
         if !self.powered_off.remove(&node) {
             return Vec::new();
@@ -410,7 +410,7 @@ impl Network {
         }
     }
 
-    /// Returns the impaired paths that have carried traffic, with the time recorded for each.
+    /// Returns the impaired paths that have carried traffic, each with a timestamp.
     pub(crate) fn hits(&self) -> impl Iterator<Item = (Site, Site, Time)> {
         self.hits.iter().map(|(&(from, to), &at)| (from, to, at))
     }
@@ -448,7 +448,7 @@ fn retransmit_schedule(
     from: LinkId,
 ) -> RetransmitSchedule {
     let segments = match connection.end(from).state {
-        // The FIN is an extra segment.
+        // The FIN counts as an extra segment.
         EndState::Closed => Segments::Several,
         _ => connection.segments,
     };

@@ -97,8 +97,8 @@ impl ExternalClients {
         self.open.is_empty() && self.pending.is_empty()
     }
 
-    /// Queues an action for replay. The action's time must be in the future, and must not be
-    /// earlier than that of any queued action.
+    /// Queues an action for replay. Its time must be in the future, and actions must be queued in
+    /// time order.
     pub fn enqueue(&mut self, act: RecordedAction) {
         self.pending.push_back(act);
     }

@@ -63,7 +63,8 @@ impl Stage {
         Stage::from_world(World::new(setup), seed)
     }
 
-    /// Wraps an existing world, with no actors. The seed drives redis-cli's random choices.
+    /// Creates a stage from an existing world, with no actors. `seed` is used for redis-cli's
+    /// random choices.
     #[must_use]
     pub fn from_world(world: World, seed: Seed) -> Stage {
         Stage {
@@ -91,8 +92,7 @@ impl Stage {
         self.crew.is_empty() && self.only_workloads_act()
     }
 
-    /// Returns true if no tool is running, there are no external clients and no action is waiting
-    /// for a process to exit.
+    /// Returns true if there are no running tools, external clients or pending exit actions.
     fn only_workloads_act(&self) -> bool {
         !self.tools.any_running() && self.external.is_empty() && self.has_no_exit_actions()
     }
@@ -129,7 +129,7 @@ impl Stage {
 
     fn launch(&mut self) {
         let Stage { world, pending_starts: launches, .. } = self;
-        // The start fails if another node has taken the address, in which case the node stays down.
+        // If another node has taken the address, startup fails and the node stays down.
         launches.retain(|&node| {
             let is_down = world.status(node) == ProcessStatus::Down;
             let _ = is_down.then(|| world.start(node));
@@ -170,8 +170,7 @@ impl Stage {
         Ok(())
     }
 
-    /// Returns true if a node is being [stopped](Stage::end), or if the faults scheduled to follow
-    /// its exit are still pending.
+    /// Returns true if a node is being [stopped](Stage::end) or still has follow-up faults pending.
     #[must_use]
     pub fn is_ending(&self, node: NodeNo) -> bool {
         let follows = |fault: &Fault| match *fault {
@@ -353,7 +352,7 @@ impl Stage {
         Ok(false)
     }
 
-    /// Like [`Stage::step`], but first runs any events that no actor needs to see.
+    /// Like [`Stage::step`], but fast-forwards through events that do not involve an actor.
     fn step_to_actor_event(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let next = [self.actors_wake_at(), self.next_fault(), self.external.next()];
         let next = next.into_iter().flatten().min();

@@ -1,4 +1,5 @@
-//! Detects quiescence, the state in which earlier faults have no more pending effects.
+//! Detects quiescence. A cluster is quiescent once the effects of all earlier faults have played
+//! out.
 
 use std::collections::BTreeSet;
 
@@ -17,20 +18,20 @@ const POLL_INTERVAL: Span = Span::millis(250);
 impl Stage {
     /// Returns true if the cluster is quiescent.
     ///
-    /// This requires that no faults or actors are active, that the running nodes are healthy and
-    /// agree on the slot map, and that every stopped node is marked FAIL and owns no slots. A
-    /// cluster that stays quiescent for the [settling time](Stage::settling_time) remains so.
+    /// This means that no faults or actors are active, the running nodes are healthy and agree on
+    /// the slot map, and every stopped node is marked FAIL and owns no slots. Once a cluster has
+    /// been quiescent for the [settling time](Stage::settling_time), it stays quiescent.
     #[must_use]
     pub fn is_quiescent(&self) -> bool {
         self.is_idle() && self.world.is_quiescent()
     }
 
-    /// Returns true if the cluster can be considered stable once it has not changed for
-    /// [`Stage::max_idle_interval`].
+    /// Returns true if the preconditions for stability hold. The cluster must then also stay
+    /// unchanged for [`Stage::max_idle_interval`].
     ///
-    /// This requires that no faults or actors are active and that no blacklisted node can rejoin.
-    /// If the cluster then stays unchanged for that interval, it will never change again, whether
-    /// or not it is healthy. A redis-cli process that is waiting for nodes to join only polls them,
+    /// The preconditions are that no faults or actors are active and that no blacklisted node can
+    /// rejoin. A cluster that then stays unchanged for the interval will never change again, even
+    /// if it is unhealthy. A redis-cli process that is waiting for nodes to join only polls them,
     /// so it does not count as active.
     pub fn may_be_stable(&self) -> bool {
         self.only_tools_act()
@@ -39,8 +40,8 @@ impl Stage {
             && !self.world.has_blacklisted_members()
     }
 
-    /// Returns the longest time that the cluster can stay idle before it acts on its own, either by
-    /// retrying an election (§8.2.4) or by migrating a replica (§8.7).
+    /// Returns the longest the cluster can stay idle before it retries an election (§8.2.4) or
+    /// migrates a replica (§8.7).
     pub fn max_idle_interval(&self) -> Span {
         self.longest(|config| {
             let timing = config.timing();
@@ -88,7 +89,7 @@ impl Stage {
         }
     }
 
-    /// Returns twice the node timeout, which is the time it takes for all failure reports to expire
+    /// Returns the time it takes for all failure reports to expire, which is twice the node timeout
     /// (§6.4).
     #[must_use]
     pub fn settling_time(&self) -> Span {
@@ -101,7 +102,7 @@ impl Stage {
         self.longest(|config| config.node_timeout)
     }
 
-    /// Returns the maximum of a configured duration across the running nodes.
+    /// Returns the largest value of a duration setting among the running nodes.
     fn longest(&self, time: impl Fn(&Config) -> Millis) -> Span {
         let nodes =
             (0..self.world.node_count() as u32).filter_map(|no| self.world.node(NodeNo(no)));

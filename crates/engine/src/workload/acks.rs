@@ -1,7 +1,7 @@
 //! Detects lost writes from replies alone, for servers whose data cannot be inspected.
 //!
-//! A write is considered lost if a later write returns the same value, or if the key's final value
-//! is lower than the value that the write returned. The cause of the loss cannot be determined.
+//! A write is considered lost if a later write returns the same value, or if the key ends up with a
+//! lower value. The cause of the loss cannot be determined.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +14,8 @@ use sim_store::time::Time;
 /// The acknowledged writes of a workload.
 #[derive(Debug, Clone, Default)]
 pub struct AckLog {
-    /// For each key, the values returned by the writes that are not known to be lost, in ascending
-    /// order.
+    /// The values returned by each key's acknowledged writes, in ascending order. Writes known to
+    /// be lost are removed.
     acknowledged: BTreeMap<String, Vec<u32>>,
     losses: Vec<Loss>,
 }

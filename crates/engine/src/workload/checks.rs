@@ -1,5 +1,5 @@
-//! Client-side consistency checks, which read each key before incrementing it and compare the
-//! result with the last reply.
+//! Client-side consistency checks. The client reads each key before incrementing it and compares
+//! the value with the last reply.
 //!
 //! These checks detect fewer problems than the [audit](crate::workload::history). For example, an
 //! unacknowledged write goes unnoticed if the client's retry succeeds.
@@ -11,9 +11,9 @@ use crate::workload::history::KeyNo;
 pub(crate) struct Checks {
     /// The last acknowledged value of each key.
     last_acked: Vec<Option<u32>>,
-    /// The total amount by which reads fell short of the last acknowledged value.
+    /// The number of acknowledged increments that were missing, summed over all reads.
     pub(crate) lost: u64,
-    /// The total amount by which reads exceeded the last acknowledged value.
+    /// The number of unacknowledged increments that were present, summed over all reads.
     pub(crate) applied: u64,
 }
 

@@ -34,12 +34,12 @@ pub(crate) struct VirtualClient {
     untried: Vec<Vec<NodeNo>>,
     /// The number of slot map requests since the last successful one.
     refresh_attempts: u32,
-    /// The time since which the client has been unable to reach any node.
+    /// When the client lost contact with all nodes.
     disconnected_since: Option<Time>,
     /// The time at which the next command starts.
     due: Time,
     sent: u64,
-    /// The last event that delivered something to this client. It is recorded as the cause of the
+    /// The event that delivered this client's most recent input. It is recorded as the cause of the
     /// client's next action.
     reason: EventId,
 }
@@ -68,8 +68,7 @@ enum ExpectedReply {
     /// that is used to detect stale replies.
     Command(usize, u64),
     Wait(usize, u64),
-    /// The reply to a `PING` that was sent to find a live node for the command at this pipeline
-    /// position.
+    /// The reply to a `PING` probe, which looks for a live node to send the command to.
     Pong(usize, u64),
 }
 
@@ -84,8 +83,7 @@ struct ClientCommand {
     /// Whether the command was routed by the slot map or a redirection, rather than retried on a
     /// random node.
     is_routed: bool,
-    /// For a read, the value that the key was known to have when the read started. If the read
-    /// returns a lower value, it is stale.
+    /// For a read, the key's known value when the read started. A lower result is a stale read.
     floor: u32,
     redirections: u32,
     retries: u32,
@@ -123,7 +121,7 @@ impl CommandStage {
     }
 }
 
-/// The reason that a command got no reply.
+/// Why a command got no reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum FailedCommand {
     /// The connection could not be established.
@@ -153,7 +151,7 @@ impl VirtualClient {
         }
     }
 
-    /// Starts the client, treating its initial due time as an offset from `now`.
+    /// Starts the client. The initial value of `due` is treated as an offset from `now`.
     pub(crate) fn start(&mut self, now: Time) {
         self.due = now + Span(self.due.0);
     }
@@ -223,7 +221,8 @@ impl VirtualClient {
         if let Pace::Every(span) = shared.settings.pace {
             let next = self.due + span;
             self.due = if next < now { now + span } else { next };
-            // A rate-limited command is triggered by a timer, so an earlier reply is not its cause.
+            // Rate-limited commands are triggered by a timer, so do not attribute them to the
+            // previous reply.
             net.react_to(EventId::OUTSIDE);
         }
         let keys = shared.settings.keys;
@@ -240,7 +239,7 @@ impl VirtualClient {
         net.react_to(self.reason);
     }
 
-    /// Creates an unsent command at a pipeline position.
+    /// Queues a new command at the given pipeline position.
     fn put(&mut self, now: Time, shared: &mut Shared, position: usize, key: KeyNo, is_read: bool) {
         match is_read {
             true => shared.tally.reads += 1,
@@ -260,8 +259,8 @@ impl VirtualClient {
         });
     }
 
-    /// Finishes a command. If the command was a consistency check's read, this also queues the
-    /// corresponding write.
+    /// Finishes a command. If it was the read for a consistency check, also queues the write that
+    /// follows it.
     fn finish(&mut self, now: Time, shared: &mut Shared, position: usize) {
         let Some(command) = self.commands[position].take() else { return };
         if command.is_read && shared.settings.checks {

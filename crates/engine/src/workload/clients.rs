@@ -1,4 +1,4 @@
-//! A workload's set of clients and their scheduling.
+//! Manages and schedules a workload's clients.
 
 use std::net::SocketAddr;
 
@@ -122,7 +122,7 @@ impl Workload {
         self.alarms.clear();
     }
 
-    /// Returns the latest time by which [`Workload::advance`] must be called.
+    /// Returns the deadline for the next call to [`Workload::advance`].
     #[inline]
     pub fn alarm(&self) -> Option<Time> {
         self.alarms.first().map(|(time, _)| time)

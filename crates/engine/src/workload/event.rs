@@ -14,7 +14,7 @@ pub struct Event {
     pub lost: u64,
 }
 
-/// The reason that acknowledged writes were lost.
+/// The cause of a write loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
     /// A replica was promoted before it had received the writes.
@@ -34,7 +34,7 @@ pub enum Cause {
         /// The node that replaced the stale master. This is the promoted replica, or the original
         /// master if the failover was undone.
         heir: NodeNo,
-        /// The replacement's config epoch.
+        /// The config epoch of the node that replaced the stale master.
         epoch: u64,
         /// Whether the stale master has already resynced as a replica.
         over: bool,

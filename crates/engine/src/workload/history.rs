@@ -7,8 +7,8 @@
 //! lineage will survive. The history therefore stores only what was observed, and the audit is
 //! recomputed on demand.
 //!
-//! The value of a list is defined as its length, counting only up to the first element that differs
-//! from what was acknowledged.
+//! For a list, the value is the length of its valid prefix. The prefix ends at the first element
+//! that does not match the acknowledged write.
 
 mod ancestry;
 mod audit;
@@ -41,11 +41,10 @@ pub struct Loss {
     pub key: String,
     /// The counter value or list length that the write returned.
     pub value: u32,
-    /// The time at which the write was acknowledged and the node that acknowledged it. This is only
-    /// kept for recent writes.
+    /// When the write was acknowledged, and by which node. This is only kept for recent writes.
     pub acknowledged: Option<(Time, NodeNo)>,
-    /// The index in [`Summary::events`](crate::workload::Summary::events) of the event that caused
-    /// the loss.
+    /// The event that caused the loss, as an index into
+    /// [`Summary::events`](crate::workload::Summary::events).
     pub event: usize,
 }
 
@@ -209,8 +208,8 @@ impl WriteHistory {
         Tip { by, changes: self.changes, branch: branch as u32, is_owner }
     }
 
-    /// Returns the lineage in which a node executed a write, and whether the answer is certain. The
-    /// lineage can be ambiguous if the node's data changed while the command was in flight.
+    /// Returns the lineage in which a node executed a write, and whether it is known for certain.
+    /// It can be ambiguous if the node's data changed while the command was in flight.
     fn lineage_of(
         &mut self,
         world: &World,
@@ -279,8 +278,8 @@ impl WriteHistory {
         cause: Cause,
     ) {
         if let Some(lineage) = self.lineages.lookup(server) {
-            // The lineage is already known, so this node is a replica that is either resuming
-            // replication or applying a flush from its master.
+            // The lineage is already known, so this must be a replica that is resuming replication
+            // or applying a flush from its master.
             return self.lineages.enter(node, at, lineage, !bus.is_master());
         }
         let mut slots = SlotSet::default();
@@ -354,8 +353,8 @@ impl WriteHistory {
         held.iter().for_each(|run| self.last_owners.assign(run.first, run.last, Some(to)));
     }
 
-    /// Handles an atomic slot migration. If the source had already been replaced in a failover, the
-    /// imported keys are missing any writes that the new master accepted.
+    /// Handles an atomic slot migration. If the source was a stale master, the imported keys lack
+    /// any writes that its replacement accepted.
     fn imported(&mut self, world: &World, (node, server): (NodeNo, &Node), import: SlotImport) {
         let Some((source, _)) = find_by_id(world, import.from) else { return };
         let lineage = self.lineages.current_or_new(source);
@@ -371,7 +370,7 @@ impl WriteHistory {
         self.last_owners.assign(import.first, import.last, Some(node));
     }
 
-    /// Handles a replica completing a full resync.
+    /// Called when a replica completes a full resync.
     fn loaded(&mut self, world: &World, at: Time, node: NodeNo, server: &Node, bus: &Bus) {
         let name = bus.my_master().map(|master| bus.table.node(master));
         let master = name.and_then(|name| find_by_id(world, name));

@@ -1,9 +1,9 @@
 //! Tracking of write outages as seen by clients.
 //!
-//! An outage starts when the first failed write after a successful write was sent. It ends when a
-//! write from any client succeeds. A single slow client therefore cannot cause an outage. A client
-//! with a stale slot map cannot cause an outage either: nothing is recorded if the node that last
-//! served the slots has not rejected any writes and also serves the next write.
+//! An outage starts at the send time of the first failed write. It ends when a write from any
+//! client succeeds, so a single slow client cannot cause an outage. Neither can a client with a
+//! stale slot map: no outage is recorded if the same node keeps serving the slots and never rejects
+//! a write.
 //!
 //! Clients only write to some of the slots, so the result of each write is applied to the whole
 //! slot range that the master serves. If a client cannot reach any node, its writes are considered
@@ -27,7 +27,7 @@ pub struct Outage {
 }
 
 impl Outage {
-    /// Returns the number of slots multiplied by the duration in microseconds.
+    /// Returns the size of the outage in slot-microseconds (slots times duration).
     #[must_use]
     pub fn slot_micros(&self) -> u64 {
         u64::from(self.last - self.first + 1).saturating_mul(self.to.since(self.from).0)
@@ -55,11 +55,11 @@ struct SlotGroup {
     has_failed: bool,
     /// The time of the last successful write.
     served: Time,
-    /// The time at which the first failed write after the last successful write was sent.
+    /// The send time of the first failed write since the last success.
     failing_since: Option<Time>,
 }
 
-/// The availability of every slot range, and the completed outages.
+/// Tracks the availability of each slot range and records completed outages.
 #[derive(Debug)]
 pub(crate) struct WriteOutages {
     ranges: Vec<SlotGroup>,
@@ -81,8 +81,8 @@ impl WriteOutages {
         WriteOutages { ranges: vec![all], slot_map: Vec::new(), completed: Vec::new() }
     }
 
-    /// Regroups the slot ranges to match a new slot map. A range with an ongoing outage is kept
-    /// separate until the outage ends.
+    /// Updates the tracked ranges to match a new slot map. A range is not merged with its
+    /// neighbours while it has an ongoing outage.
     pub(crate) fn regroup(&mut self, slot_map: Vec<(u16, u16)>) {
         if slot_map == self.slot_map && slot_map.len() == self.ranges.len() {
             return;
@@ -195,7 +195,7 @@ mod tests {
     const A: EndpointNo = EndpointNo(0);
     const B: EndpointNo = EndpointNo(1);
 
-    /// Returns a routed write attempt to endpoint A.
+    /// Returns a write attempt that was routed to endpoint A.
     fn at(sent: u64) -> WriteAttempt {
         WriteAttempt { sent: Time(sent), to: A, is_routed: true }
     }
@@ -288,7 +288,7 @@ mod tests {
         let mut outages = outages();
         outages.regroup(vec![(0, 49), (50, 99), (100, 16_383)]);
         outages.failed(slot(60), at(10));
-        // The slots move back during the outage.
+        // The original slot map is restored during the outage.
         outages.regroup(vec![(0, 99), (100, 16_383)]);
         outages.succeeded(slot(10), A, Time(20));
         outages.succeeded(slot(60), A, Time(30));

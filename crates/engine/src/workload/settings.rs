@@ -36,8 +36,8 @@ pub struct Settings {
     pub quorum: Option<Quorum>,
 }
 
-/// The command that clients use for writes. With either command, the reply is the number of writes
-/// that have been applied to the key.
+/// The command that clients use for writes. Both commands return the number of writes applied to
+/// the key so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Write {
     /// Increments a counter with `INCR`.
@@ -69,10 +69,10 @@ pub enum Library {
     Usual,
     /// redis-rb-cluster, the original reference client.
     ///
-    /// `MOVED`, `ASK` and timeouts all count towards the same attempt limit. Any other error is not
-    /// retried. After a timeout, the client pings nodes until one of them replies. There is no
-    /// delay between attempts until half of the attempts have been used. The slot map is only
-    /// refreshed after a `MOVED`, and the client queries its local node first.
+    /// `MOVED`, `ASK` and timeouts all count towards the same attempt limit. Other errors are not
+    /// retried. After a timeout, the client pings nodes until one replies. The first half of the
+    /// attempts are made without a delay. The slot map is only refreshed after a `MOVED`, and the
+    /// client queries its local node first.
     RedisRbCluster,
 }
 
@@ -80,7 +80,7 @@ impl Library {
     pub const NAMED: [(&'static str, Library); 1] = [("redis-rb-cluster", Library::RedisRbCluster)];
     /// The maximum number of attempts per command in redis-rb-cluster.
     pub(crate) const ATTEMPTS: u32 = 16;
-    /// The delay that redis-rb-cluster inserts between attempts once it has used half of its
+    /// The delay between retries in redis-rb-cluster. It only applies to the second half of the
     /// attempts.
     pub(crate) const LATE_PAUSE: Span = Span::millis(100);
 }

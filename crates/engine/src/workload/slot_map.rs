@@ -54,8 +54,8 @@ impl ClientSlotMap {
         !self.ranges.is_empty()
     }
 
-    /// Splits the slots into maximal contiguous ranges, each of which is either served by a single
-    /// endpoint or unassigned. Overrides are ignored.
+    /// Returns the slot ranges, including unassigned ones. Adjacent ranges with the same endpoint
+    /// are merged, and overrides are ignored.
     pub(crate) fn runs(&self) -> Vec<(u16, u16)> {
         let mut runs: Vec<(u16, u16)> = Vec::new();
         let (mut next, mut before) = (0, None);

@@ -25,7 +25,7 @@ pub(crate) struct ClientTally {
     pub(crate) refreshes: u64,
 }
 
-/// The outcome of a workload's reads and writes.
+/// The results of a workload's reads and writes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Summary {
     /// The workload's name.
@@ -54,8 +54,7 @@ pub struct Summary {
     pub reads: u64,
     /// The number of reads that failed.
     pub failed_reads: u64,
-    /// The number of reads that failed to see an earlier acknowledged write, even though the write
-    /// was not lost.
+    /// The number of reads that missed an earlier acknowledged write. Lost writes are not counted.
     pub stale_reads: u64,
     /// The number of lost increments detected by client-side checks. The same loss is counted on
     /// every read until the next write is acknowledged.
@@ -86,11 +85,11 @@ pub enum Figure {
     Lost,
     /// Writes lost because a promoted replica had not received them.
     LostByFailover,
-    /// Writes lost because a stale master acknowledged them.
+    /// Writes that were acknowledged by a stale master and then lost.
     LostByMerge,
     /// Writes lost for an unknown reason.
     LostUnseen,
-    /// Writes that are present but were never acknowledged.
+    /// Writes that were applied but never acknowledged.
     Applied,
     /// Writes rejected with an error.
     Refused,
@@ -114,7 +113,7 @@ pub enum Figure {
 }
 
 impl Figure {
-    /// Every metric with its name in scenario files.
+    /// All metrics and the names used for them in scenario files.
     pub const ALL: [(&'static str, Figure); 19] = [
         ("writes", Figure::Writes),
         ("acknowledged", Figure::Acknowledged),

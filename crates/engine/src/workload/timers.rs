@@ -27,8 +27,7 @@ impl Alarms {
         Some(self.tree[1]).filter(|&first| first != UNSET)
     }
 
-    /// Like [`set`](Alarms::set), but does nothing if the client's current alarm is earlier than
-    /// the new alarm.
+    /// Like [`set`](Alarms::set), but never postpones an existing alarm.
     #[inline]
     pub(crate) fn bring_forward(&mut self, client: usize, alarm: Option<Time>) {
         let current = self.tree[self.tree.len() / 2 + client];

@@ -8,7 +8,7 @@ use crate::world::{ClientEvent, ClientOwner, WorkloadClient, World};
 use sim_store::resp::Args;
 use sim_store::time::{EventId, Time};
 
-/// A clock and non-blocking client connections.
+/// Provides a clock and non-blocking client connections.
 pub trait Transport {
     /// Returns the current time.
     fn now(&self) -> Time;

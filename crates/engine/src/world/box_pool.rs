@@ -13,7 +13,7 @@ impl<T> Default for BoxPool<T> {
     }
 }
 
-/// The pool holds no state worth copying, so a clone starts empty.
+/// Cloning returns an empty pool, since the boxes hold no useful data.
 impl<T> Clone for BoxPool<T> {
     fn clone(&self) -> BoxPool<T> {
         BoxPool::default()

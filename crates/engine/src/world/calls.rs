@@ -36,7 +36,7 @@ impl<P: Program> World<P> {
         self.reset_call_timeout(node);
     }
 
-    /// Restarts the timeout for the next step of a call.
+    /// Resets the timeout for the next phase of a blocking call.
     fn reset_call_timeout(&mut self, node: NodeNo) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         let Busy::Calling(call) = &mut running.busy else { return };
@@ -87,8 +87,8 @@ impl<P: Program> World<P> {
             return;
         }
         if !call.connected && !call.connect_timed_out {
-            // Redis does not notice that the connect timed out, so it waits for the timeout a
-            // second time when it writes.
+            // Redis does not notice the connect timeout, so the subsequent write waits for a second
+            // timeout.
             call.connect_timed_out = true;
             return self.reset_call_timeout(node);
         }

@@ -77,8 +77,8 @@ pub(crate) struct OpenClients {
     opened: u32,
     /// The undelivered events of connections that have a `ClientOwner`.
     notifications: VecDeque<(ClientOwner, ClientNotification)>,
-    /// The event to record as the cause of client actions. It only applies while the clock is at
-    /// the stored time.
+    /// The event to record as the cause of client actions, and when it was set. It expires when
+    /// time advances.
     reason: (Time, EventId),
     /// The total number of client events.
     events: u64,
@@ -105,7 +105,7 @@ impl OpenClient {
 }
 
 impl OpenClients {
-    /// Applies a function to a client, and removes the client if it is finished.
+    /// Updates a client, then removes it if it has finished.
     #[inline]
     fn update<T>(
         &mut self,
@@ -124,7 +124,8 @@ impl OpenClients {
 /// The destination of a client's events.
 #[derive(Debug, Clone)]
 enum ClientEventSink {
-    /// Events are queued for `client_take`, each paired with the simulation event that caused it.
+    /// Events are queued for `client_take`, along with the ID of the simulation event that caused
+    /// them.
     Mailbox(VecDeque<(EventId, ClientEvent)>),
     /// Events are routed to an owner.
     Owner(ClientOwner),
@@ -171,8 +172,8 @@ impl<P: Program> World<P> {
         client
     }
 
-    /// Sets the source port that the server reports for a connecting client, so that it matches the
-    /// port of the client's real socket.
+    /// Overrides a client's source port, so that the server reports the port of the client's real
+    /// socket.
     pub fn client_set_source_port(&mut self, client: ClientNo, port: u16) {
         if let Some(client) = self.clients.present.get_mut(&client) {
             client.port = Some(port);
@@ -197,15 +198,15 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Starts an event for a client action, with `World::reason` as its cause.
+    /// Begins a new event for a client action. Its cause is `World::reason`.
     fn begin_client_act(&mut self, tag: ExternalTag, client: ClientNo) {
         let reason = self.reason();
         self.begin_external(tag, client.0);
         self.cause = reason;
     }
 
-    /// Returns the event that is recorded as the cause of client actions. The cause is set by
-    /// calling [`World::react_to`] or by taking a client event, and is cleared when time advances.
+    /// Returns the event that is recorded as the cause of client actions. It is set when
+    /// [`World::react_to`] is called or a client event is dequeued, and cleared when time advances.
     #[must_use]
     pub fn reason(&self) -> EventId {
         let (at, event) = self.clients.reason;
@@ -233,7 +234,7 @@ impl<P: Program> World<P> {
         link.map_or(Probe::Answered, |link| self.network.probe(self.now, link))
     }
 
-    /// Removes and returns the next event of a client that has no owner.
+    /// Pops a client's next event. Returns `None` if the client has a `ClientOwner`.
     pub fn client_take(&mut self, client: ClientNo) -> Option<ClientEvent> {
         let (during, event) = self.clients.update(client, |state| match &mut state.sink {
             ClientEventSink::Mailbox(events) => events.pop_front(),
@@ -259,8 +260,8 @@ impl<P: Program> World<P> {
         Some((tool, self.clients.notifications.remove(at)?.1))
     }
 
-    /// Runs until there is an event for a `ClientOwner` or a node emits a notice other than a view
-    /// change. If neither happens, advances the clock to `limit` and returns false.
+    /// Runs until a `ClientOwner` has an event or a node emits a notice. View changes do not count.
+    /// If neither happens, advances the clock to `limit` and returns false.
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.

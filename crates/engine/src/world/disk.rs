@@ -12,9 +12,9 @@ use sim_store::time::{Span, Time, Wall};
 pub enum DurationModel {
     /// A fixed duration.
     Exactly(Span),
-    /// A random duration between 0.5 and 1.5 times the given one, with a heavy tail like the
-    /// latency of a real disk. One sample in 4 is at least doubled, one in 16 is at least
-    /// quadrupled, and so on.
+    /// A random duration between 0.5 and 1.5 times the given value, plus a heavy tail that models
+    /// real disk latency. One sample in 4 is at least doubled, one in 16 is at least quadrupled,
+    /// and so on.
     About(Span),
 }
 
@@ -168,7 +168,7 @@ impl VirtualDisk {
     }
 
     /// Discards unsynced writes after a power failure. `clock` is the machine's local time. The
-    /// return value determines how much of the keyspace survives.
+    /// return value indicates how much of the keyspace survives.
     pub(crate) fn lose_power(&mut self, now: Time, clock: Wall) -> Death {
         if !self.config.loses_unsynced {
             return Death::Killed;
@@ -223,8 +223,8 @@ mod tests {
         assert_eq!(text(&disk), Some("öö öö"));
     }
 
-    /// Writes nodes.conf twice, cuts the power once `after` has elapsed, and returns the contents
-    /// that survive.
+    /// Writes nodes.conf twice and cuts the power after the given delay. Returns the surviving
+    /// contents.
     fn surviving_text(config: DiskConfig, fsync: bool, after: Span) -> String {
         let mut disk = disk(config);
         disk.write_config("the first one".into(), Some(Span::ZERO), Time::ZERO);

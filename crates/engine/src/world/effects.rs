@@ -19,7 +19,7 @@ use sim_store::time::Span;
 /// The delay between opening the listening ports and the first cron tick (§0.1.3).
 const FIRST_TICK: Span = Span::millis(1);
 
-/// The control flow after executing an effect.
+/// What to do after executing an effect.
 enum EffectFlow {
     Continue,
     /// The process is busy, so its remaining effects are deferred.
@@ -29,7 +29,7 @@ enum EffectFlow {
 }
 
 impl<P: Program> World<P> {
-    /// Executes all effects in the outbox in order, on behalf of `node`.
+    /// Executes a node's pending effects in order.
     pub(super) fn execute_effects(&mut self, node: NodeNo) {
         let mut effects = std::mem::take(&mut self.out.effects);
         self.pass = 0;

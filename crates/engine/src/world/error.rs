@@ -5,7 +5,7 @@
 use crate::network::NodeNo;
 use crate::world::machine::ProcessStatus;
 
-/// The reason that a fault could not be applied.
+/// An error from applying a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum FaultError {
     /// The node does not exist.
@@ -32,7 +32,7 @@ pub enum FaultError {
     /// The node is already crashing.
     #[error("the node is already crashing")]
     AlreadyCrashing,
-    /// The same messages are already being intercepted.
+    /// An interceptor for these messages is already installed.
     #[error("an earlier step is already waiting for these messages")]
     TrapIsSet,
     /// The node already has a crash point armed.

@@ -25,10 +25,9 @@ pub(crate) enum WorldEvent {
     Timer(NodeNo, Incarnation, ProcessTimer),
     /// The kernel finishes closing the sockets of a killed process.
     PortsClose(NodeNo, Incarnation),
-    /// Switches all further randomness to a new seed.
+    /// Reseeds all random streams.
     Reseed(Seed),
-    /// An event on a connection. The event holds a reference to the connection, which keeps the
-    /// connection alive.
+    /// An event on a connection. It holds a reference that keeps the connection alive.
     Link(LinkId, LinkEvent),
 }
 
@@ -39,22 +38,22 @@ pub(crate) enum LinkEvent {
     Syn,
     /// The SYN-ACK reaches the connecting side, establishing the connection.
     SynAck,
-    /// The reply to a SYN that was sent while no process was listening. The connection still
-    /// succeeds if a process started listening before the SYN arrived.
+    /// The response to a SYN sent to a port with no listener. The connection can still succeed if a
+    /// process started listening while the SYN was in flight.
     NoListener,
     /// The connection attempt fails, either with an RST or because the last SYN timed out.
     Refused,
-    /// The SYN is retransmitted with the given attempt number.
+    /// The SYN is retransmitted. The field is the attempt number.
     Retry(u32),
     Arrival(Message),
-    /// A retransmission timer. It is ignored unless the oldest buffered message is still the one
-    /// that was sent at the given time.
+    /// A retransmission timer. It is ignored if the oldest buffered message no longer has the given
+    /// send time.
     Resend(Time),
     /// The kernel discards the unsent data of a closed socket.
     Orphan,
 }
 
-/// The number of times a node was started before the current process.
+/// A node's restart count, which identifies its current process.
 pub(crate) type Incarnation = u32;
 
 /// A timer belonging to a process.
@@ -68,10 +67,10 @@ pub(crate) enum ProcessTimer {
     TransferDone(u32),
     /// A sleep or other blocking operation ends.
     Awake,
-    /// A blocking read times out, unless a newer timeout has replaced this one.
+    /// The timeout for a blocking read. It is ignored if a newer timeout has been set.
     ReadTimeout(u32),
     /// The crash report is complete and the process exits.
     Death,
-    /// A blocking call times out, unless a newer timeout has replaced this one.
+    /// The timeout for a blocking call. It is ignored if a newer timeout has been set.
     CallTimeout(u32),
 }

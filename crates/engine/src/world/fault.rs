@@ -1,4 +1,4 @@
-//! Faults as plain data.
+//! Fault definitions.
 //!
 //! A [`Fault`] is self-contained, so it can be generated ahead of a run, printed, saved and stored
 //! in a [`Schedule`](crate::world::schedule::Schedule). [`World::apply`] executes it.
@@ -34,7 +34,7 @@ pub enum Fault {
     Resume(NodeNo),
     /// Cuts the power to the node's machine.
     PowerOff(NodeNo),
-    /// Arms a crash point, at which the node will die.
+    /// Arms a crash point. The node dies when it reaches that point.
     Arm(NodeNo, Armed),
     /// Removes the node's crash point.
     Disarm(NodeNo),
@@ -77,7 +77,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Returns the nodes that the fault names. The list is empty for `Heal`.
+    /// Returns the nodes that the fault refers to. The list is empty for `Heal`.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeNo> {
         let ends = |pairs: &[(Site, Site)]| {
@@ -112,11 +112,11 @@ impl Fault {
         }
     }
 
-    /// Returns the fault that undoes this fault, if there is one. `baseline` is the state of the
-    /// network before this fault was applied.
+    /// Returns the inverse of this fault, if there is one. `baseline` is the state of the network
+    /// before this fault was applied.
     ///
-    /// An interceptor that has not matched a message yet stays installed; use
-    /// [`World::remove_interception`] to remove it.
+    /// Interceptors that have not fired yet stay installed. Use [`World::remove_interception`] to
+    /// remove them.
     #[must_use]
     pub fn undone(&self, baseline: &NetworkBaseline) -> Option<Fault> {
         let was_open = |path: &&(Site, Site)| match (path.0.node(), path.1.node()) {

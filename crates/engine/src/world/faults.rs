@@ -221,8 +221,8 @@ impl<P: Program> World<P> {
         });
     }
 
-    /// Returns the impaired paths that have carried traffic, each with a timestamp. If a path is
-    /// still in use, its timestamp is no earlier than the most recent change to any path.
+    /// Returns the impaired paths that have carried traffic, each with a timestamp. The timestamp
+    /// is refreshed the first time a connection uses the path after any network change.
     pub fn hits(&self) -> impl Iterator<Item = (Site, Site, Time)> {
         self.network.hits()
     }
@@ -269,7 +269,7 @@ impl<P: Program> World<P> {
         machine.running.as_deref_mut().ok_or(none)
     }
 
-    /// Starts an event for a fault and reports it to the observers.
+    /// Begins a new event for a fault and notifies the observers.
     pub(super) fn begin_fault(&mut self, fault: &Fault) {
         let (tag, subject) = fault.fingerprint_key();
         self.begin_external(tag, subject);

@@ -88,7 +88,7 @@ impl Formation {
         }
     }
 
-    /// Makes the cluster start converged, with its links open and its replicas in sync.
+    /// Starts the cluster in a converged state, with all links open and all replicas in sync.
     #[must_use]
     pub fn settled(self) -> Formation {
         Formation { start: Start::Settled, ..self }
@@ -107,16 +107,16 @@ impl Formation {
         !self.absent.contains(&node)
     }
 
-    /// Assigns an ID to each member that does not have one, and stores a shared description of the
-    /// cluster on each member's disk.
+    /// Assigns IDs to the members that lack one, and writes the shared cluster configuration to
+    /// each member's disk.
     pub(crate) fn write_disks(&self, seed: Seed, ids: &mut Ids, nodes: &mut [NodeSetup]) {
         let given: Vec<NodeId> = nodes.iter().filter_map(|node| node.id).collect();
         for node in self.members() {
             nodes[node.index()].id.get_or_insert_with(|| {
                 let mut rng = seed.stream(Purpose::Identity, u64::from(node.0), u64::MAX);
                 let mut ids = std::iter::repeat_with(|| NodeId::random(&mut rng));
-                // Skip IDs that were assigned explicitly. Otherwise, an ID that was copied from an
-                // earlier run could be generated again for another node.
+                // Skip IDs that were assigned explicitly. An ID copied from an earlier run could
+                // otherwise collide with a generated one.
                 ids.find(|id| !given.contains(id)).expect("the ID stream is infinite")
             });
         }

@@ -88,8 +88,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Delivers a queued input. The time to process the input is only simulated if more input is
-    /// waiting. Otherwise, the delay would be indistinguishable from network latency.
+    /// Delivers a queued input. Processing time is only simulated if more input is waiting, because
+    /// otherwise it is indistinguishable from network latency.
     fn deliver_queued(&mut self, node: NodeNo, input: ProcessInput) {
         let Some(running) = &self.machines[node.index()].running else { return };
         self.out.reads_on = !running.inbox.is_empty();

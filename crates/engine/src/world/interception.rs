@@ -1,5 +1,5 @@
-//! Intercepts individual messages. An interception either drops the next few messages of a given
-//! type on a path, or holds back the next such message.
+//! Message interception. A rule either drops the next few matching messages on a path or holds back
+//! the next one.
 //!
 //! The network never inspects payloads, so messages are matched here before they reach it. Holding
 //! a message preserves TCP ordering: later data on the same connection queues behind it, and the
@@ -15,7 +15,7 @@ use crate::world::{FaultError, Program, RecordPayload, World};
 use sim_node::effect::LinkId;
 use sim_node::wire::packet::MessageType;
 
-/// The sender, receiver and kind of the messages to intercept.
+/// Selects the messages to intercept by sender, receiver and kind.
 pub type MessageFilter = (NodeNo, NodeNo, MessageMatch);
 
 /// A class of messages to intercept.

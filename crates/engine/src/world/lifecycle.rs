@@ -19,10 +19,10 @@ use sim_store::id::Endpoint;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{Span, Time};
 
-/// A tag that separates the random stream for tick jitter from the stream for startup.
+/// A tag that gives tick jitter its own random stream, separate from the one used at startup.
 const TICKS: u64 = 1 << 32;
 
-/// The time for the kernel to close one socket of a killed process.
+/// How long the kernel takes to close each socket of a killed process.
 const SOCKET_CLOSE_TIME: Span = Span::micros(3);
 
 impl<P: Program> Machine<P> {
@@ -143,8 +143,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Makes a process start writing its crash report. The process handles no input during that
-    /// time.
+    /// Starts a crash. The process handles no input while it writes its crash report.
     pub(super) fn begin_crash(&mut self, node: NodeNo) {
         if self.observers.wants.faults {
             self.record(RecordPayload::Crashed { node });

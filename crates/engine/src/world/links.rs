@@ -1,4 +1,4 @@
-//! The lifecycle of connections in the event loop.
+//! Connection setup, data transfer and teardown.
 //!
 //! Connecting takes a full three-way handshake, and the final ACK arrives ahead of the first data.
 //! The kernel completes the handshake even if the process is paused.
@@ -22,8 +22,7 @@ impl<P: Program> World<P> {
         self.attempt(self.current, dial.link, 0);
     }
 
-    /// Sends a SYN. `by` is the event that started the connection attempt, and is recorded as the
-    /// cause.
+    /// Sends a SYN. Its cause is `by`, the event that started the connection attempt.
     fn attempt(&mut self, by: EventId, link: LinkId, attempt: u32) {
         let (at, what) = match self.network.attempt(self.now, link, attempt) {
             Attempt::Arrives(at) => (at, LinkEvent::Syn),
@@ -60,8 +59,8 @@ impl<P: Program> World<P> {
         self.schedule_for(self.cause, link, at, answer);
     }
 
-    /// Handles the reply to a SYN that was sent while nothing was listening. The connection
-    /// succeeds if a process started listening before the SYN arrived.
+    /// Completes a connection attempt that started while the port was closed. It still succeeds if
+    /// a process started listening before the SYN arrived.
     pub(super) fn syn_without_listener(&mut self, link: LinkId) {
         let arrived = self.network.connection(link).last_arrival(link);
         match self.network.listener(link).filter(|listener| listener.since <= arrived) {
@@ -180,7 +179,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Flushes the send buffer of a connection end, unless that end has been stopped.
+    /// Flushes a socket's send buffer. Does nothing if the socket is stopped.
     pub(super) fn send_held(&mut self, from: LinkId) {
         if self.network.is_stopped(from) {
             return;
@@ -253,8 +252,7 @@ impl<P: Program> World<P> {
         self.release_if_finished(link);
     }
 
-    /// Marks one end of a connection as closed, once that end has detected that the connection was
-    /// lost.
+    /// Marks a socket as closed after it detects that the connection was lost.
     #[inline]
     pub(super) fn forget_end(&mut self, link: LinkId) {
         self.network.connection_mut(link).end_mut(link).state = EndState::Closed;

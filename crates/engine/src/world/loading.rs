@@ -1,5 +1,5 @@
-//! Input handling while a process loads a dataset. During loading, the process is blocked, except
-//! when it briefly polls for input or does a blocking read on one connection (15.37).
+//! Input handling while a process loads a dataset. The process is blocked during loading, but it
+//! occasionally polls for input and may do a blocking read on one connection (15.37).
 
 use crate::network::message::Kind;
 use crate::network::{Network, NodeNo};

@@ -64,15 +64,15 @@ pub(crate) struct RunningProcess<P> {
     /// Whether a cron tick came due while the process was blocked.
     pub(crate) tick_overdue: bool,
     pub(crate) loop_rng: Stream,
-    /// A counter that identifies the current call timeout.
+    /// A counter that gives each call timeout a unique ID.
     pub(crate) call_timeouts: u32,
     /// Whether the process resumes loading once it has read its pending input.
     pub(crate) load_step_due: bool,
-    /// A counter that identifies the current read timeout.
+    /// A counter that gives each read timeout a unique ID.
     pub(crate) read_timeouts: u32,
 }
 
-/// The reason that a process cannot handle input.
+/// What a process is busy with, if anything. A busy process cannot handle input.
 #[derive(Debug, Clone)]
 pub(crate) enum Busy {
     No,
@@ -81,7 +81,7 @@ pub(crate) enum Busy {
     Working,
     /// A blocking call to another server.
     Calling(SyncCall),
-    /// A blocking read on a link, with the ID of its timeout.
+    /// A blocking read. Holds the link and the timeout ID.
     Reading(LinkId, u32),
     Crashing,
 }
@@ -94,7 +94,7 @@ pub(crate) struct SyncCall {
     /// Whether the connection attempt has timed out and the process has started writing anyway.
     pub(crate) connect_timed_out: bool,
     pub(crate) timeout: Span,
-    /// The ID of the current timeout. Earlier timers are ignored.
+    /// The ID of the current timeout, used to ignore stale timers.
     pub(crate) timeout_id: u32,
     pub(crate) expected: usize,
     pub(crate) replies: Vec<Reply>,
@@ -204,8 +204,8 @@ impl<P> RunningProcess<P> {
             }
     }
 
-    /// Sorts the inbox into the order in which a resumed process would read it. The process drains
-    /// one connection at a time, starting with the connection that received data first.
+    /// Sorts the inbox the way a resumed process would read it: one connection at a time, starting
+    /// with the one that received data first.
     pub(crate) fn sort_by_connection(&mut self) {
         let mut firsts = BTreeMap::new();
         let inbox = std::mem::take(&mut self.inbox).into_iter().enumerate();

@@ -9,7 +9,7 @@ use sim_node::effect::memory::MemoryExceeded;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::resp3::Reply;
 
-/// The action to take when the memory budget is exceeded. The allocation itself always fails.
+/// What to do when the memory budget is exceeded. The allocation fails under every policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OverrunPolicy {
     Continue,
@@ -36,14 +36,14 @@ impl<P: Program> World<P> {
         };
     }
 
-    /// Returns the error if the run has stopped because of its memory budget.
+    /// Returns an error value if the run was stopped for exceeding its memory budget.
     #[inline(always)]
     pub fn memory_overrun(&self) -> Option<MemoryExceeded> {
         matches!(self.overrun, OverrunPolicy::Stopped { .. }).then(|| self.out.memory.exceeded())
     }
 
-    /// Recomputes memory usage before a command runs, if any memory may have been freed since usage
-    /// was last computed.
+    /// Recomputes memory usage before a command runs, but only if memory may have been freed since
+    /// the last count.
     #[inline]
     pub(super) fn review_memory(&mut self) {
         if self.out.memory.begin_command() {
@@ -68,8 +68,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Counts a reply against the memory budget. If redis-cli would need too much memory to print
-    /// the reply, it is replaced with an error.
+    /// Charges a reply to the memory budget. Replaces the reply with an error if redis-cli would
+    /// need too much memory to print it.
     #[inline]
     pub(super) fn admit_reply(&mut self, link: LinkId, reply: &mut Reply) {
         /// Escaping can expand each byte to four characters, and the text is copied again when it

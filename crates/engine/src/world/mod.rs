@@ -220,7 +220,7 @@ impl<P: Program> World<P> {
         self.now
     }
 
-    /// Returns the true wall-clock time.
+    /// Returns the wall-clock time, without any clock skew.
     #[must_use]
     pub fn wall(&self) -> Wall {
         self.start + Span(self.now.0)

@@ -37,7 +37,7 @@ pub trait Observer {
     fn record(&mut self, record: &Record<'_>, ids: &Ids);
 }
 
-/// Allows other code to access an observer after it has been registered with the world.
+/// Lets the caller keep a handle to an observer after registering it.
 impl<T: Observer> Observer for Rc<RefCell<T>> {
     fn wants(&self) -> Wants {
         self.borrow().wants()
@@ -53,7 +53,7 @@ impl<T: Observer> Observer for Rc<RefCell<T>> {
 pub struct Wants {
     /// The minimum level of log lines, or `None` to disable logging.
     pub log: Option<Level>,
-    /// Bus packets being sent, delivered and lost.
+    /// Sent, delivered and lost bus packets.
     pub packets: bool,
     /// Bus links opening and closing.
     pub links: bool,
@@ -67,7 +67,7 @@ pub struct Wants {
     pub beliefs: bool,
     /// Client commands and replies, on both the client and the server side.
     pub commands: bool,
-    /// Writes of nodes.conf.
+    /// Saves of nodes.conf.
     pub disk: bool,
 }
 
@@ -137,7 +137,7 @@ impl Wants {
 pub struct Record<'a> {
     /// The virtual time of the record.
     pub at: Time,
-    /// The true wall-clock time of the record.
+    /// The record's wall-clock time, without any clock skew.
     pub wall: Wall,
     /// The event that produced the record.
     pub event: EventId,
@@ -193,7 +193,7 @@ pub enum RecordPayload<'a> {
         /// The destination, or `None` if no node has that address.
         to: Option<Site>,
     },
-    /// The connecting node saw its bus link become established.
+    /// A node's outbound bus link was established.
     LinkUp {
         /// The connecting node's end of the link.
         link: LinkId,
@@ -212,7 +212,7 @@ pub enum RecordPayload<'a> {
         node: NodeNo,
         mode: Mode,
         pid: u32,
-        /// The number of earlier processes on this node.
+        /// The number of times this node has been started before.
         incarnation: u32,
     },
     /// A process received SIGSEGV, either as a fault or from `DEBUG SEGFAULT`, and stopped

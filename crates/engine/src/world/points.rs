@@ -27,15 +27,15 @@ pub enum Point {
     AfterSave,
     /// Just before sending a packet of the given type, or of any type if `None`.
     BeforeSend(Option<MessageType>),
-    /// When an atomic slot migration reaches the given state, after any resulting disk writes but
-    /// before any messages are sent.
+    /// When an atomic slot migration reaches the given state. Disk writes have completed, but no
+    /// messages have been sent.
     At(Milestone),
 }
 
-/// The way a process dies at a crash point.
+/// How a process dies at a crash point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeathKind {
-    /// The process is killed, so unsynced writes survive.
+    /// Only the process dies, so unsynced writes survive.
     Kill,
     /// The machine loses power, so unsynced writes are lost.
     PowerOff,
@@ -49,7 +49,7 @@ pub struct Armed {
 }
 
 impl Point {
-    /// Returns true if an event loop iteration that produces these effects reaches the crash point.
+    /// Returns true if this crash point occurs anywhere in `effects`.
     fn is_reached(self, effects: &[Effect]) -> bool {
         effects.iter().any(|effect| match (self, effect) {
             (Point::AfterVote, Effect::Send(_, packet)) => packet.kind == MessageType::AuthAck,
@@ -216,8 +216,8 @@ mod tests {
         }
     }
 
-    /// Returns the effects of granting a vote that happen before the crash point, one letter each:
-    /// `l` for a log line, `s` for a send, `w` for a write and `y` for a write followed by a sync.
+    /// Simulates a crash while granting a vote and returns the effects that still run, one letter
+    /// each: `l` for a log line, `s` for a send, `w` for a write and `y` for a synced write.
     fn done(point: Point) -> String {
         let mut effects = vec![send(MessageType::AuthAck), log(), save(true)];
         write_before_sending(&mut effects, true);

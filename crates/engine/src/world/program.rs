@@ -42,7 +42,7 @@ pub trait Program: Sized {
         None
     }
 
-    /// Initialises the process as a replica that has already synchronised from the given dump.
+    /// Initialises the process as a replica that is already in sync and has loaded the given dump.
     fn settle_upstream(&mut self, _link: LinkId, _sent: &Arc<Dump>, _ctx: &mut Ctx<'_>) {}
 
     /// Replaces the process's random streams.

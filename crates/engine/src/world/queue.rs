@@ -25,7 +25,7 @@ impl EventKey {
     pub const NEVER: EventKey = EventKey { at: Time(u64::MAX), id: EventId(u64::MAX) };
 }
 
-/// A tick is 2^6 µs, which is of the same order as the minimum network latency.
+/// A tick is 2^6 µs, which is comparable to the minimum network latency.
 const TICK_BITS: u32 = 6;
 
 /// Each wheel has 2^6 slots, so its occupancy fits in a `u64` bitmap.
@@ -233,7 +233,7 @@ impl OverflowHeap {
 }
 
 impl<T> Wheels<T> {
-    /// Inserts an item that is later than the current tick.
+    /// Inserts an item that is due after the current tick.
     #[inline]
     fn put(&mut self, key: EventKey, item: T) {
         let at = self.store(key, item);
@@ -403,7 +403,8 @@ mod tests {
     }
 
     proptest! {
-        /// Many events share each tick, as when real clients pipeline commands.
+        /// Puts many events in each tick, which is what happens when real clients pipeline
+        /// commands.
         #[test]
         fn dense_events_pop_in_order(
             steps in prop::collection::vec((0_u64..70, 0_usize..4), 1..600)

@@ -24,7 +24,7 @@ use sim_store::id::{Endpoint, NodeIx};
 /// The ID of a connection to or from a real server.
 pub type RemoteLink = u32;
 
-/// An action by a real server.
+/// An action performed by a real server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteAction {
     /// The server opens a bus connection. The fields are the server's own address and the address
@@ -119,7 +119,7 @@ impl<P: Program> World<P> {
         self.remote.next
     }
 
-    /// Applies an action by a real server. Actions on closed connections are ignored.
+    /// Applies an action from a real server. Actions on closed connections are ignored.
     pub fn remote_act(&mut self, link: RemoteLink, act: RemoteAction) {
         self.begin_external(ExternalTag::Remote, link);
         if let RemoteAction::Connect(from, to) = act {

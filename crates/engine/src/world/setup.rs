@@ -17,7 +17,7 @@ use sim_store::time::{Span, Wall};
 pub struct Setup {
     /// The seed for all randomness.
     pub seed: Seed,
-    /// The true wall-clock time at the start of the run.
+    /// The wall-clock time at the start of the run, without any clock skew.
     pub start: Wall,
     pub network: NetworkConfig,
     /// The nodes, indexed by `NodeNo`.

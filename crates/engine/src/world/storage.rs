@@ -65,8 +65,7 @@ impl<P: Program> World<P> {
         self.slow_disks.get(&node).map(|disk| disk.has_blocked)
     }
 
-    /// Returns how long an `fsync` that starts now will take, along with the process's `Busy` state
-    /// during that time.
+    /// Starts an `fsync`. Returns the process's `Busy` state and the duration of the sync.
     pub(super) fn begin_sync(&mut self, node: NodeNo) -> (Busy, Span) {
         match self.slow_disks.get_mut(&node) {
             Some(disk) => {
@@ -77,8 +76,8 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Returns how long a write of nodes.conf that starts now will take, along with the process's
-    /// `Busy` state during that time.
+    /// Starts a write of nodes.conf. Returns the process's `Busy` state and the duration of the
+    /// write.
     pub(super) fn begin_write(&self, node: NodeNo) -> (Busy, Span) {
         (Busy::Working, self.disk_config.write_takes.sample(self.disk_rng(node)))
     }
@@ -112,8 +111,8 @@ impl<P: Program> World<P> {
         self.check_node(node)?;
         let whole = self.nodes_conf(node);
         let disk = &mut self.machines[node.index()].disk;
-        // A member of a preformed cluster has no actual nodes.conf text until it saves one, so
-        // write the file out before truncating it.
+        // In a preformed cluster, nodes.conf does not exist on disk until the first save. Write it
+        // out now so that there is something to truncate.
         if let Some(whole) = whole {
             disk.write_config(whole.into(), None, self.now);
         }

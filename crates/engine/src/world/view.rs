@@ -54,7 +54,7 @@ use sim_store::time::Millis;
 #[warn(missing_docs)]
 pub struct View {
     nodes: Vec<NodeView>,
-    /// For each node ID, the node that most recently used it. This is indexed by `NodeIx`.
+    /// The last node to use each node ID, indexed by `NodeIx`.
     names: Vec<Option<NodeNo>>,
 }
 
@@ -83,8 +83,7 @@ static UNKNOWN_NODE: NodeView = NodeView::new(None);
 
 #[warn(missing_docs)]
 impl View {
-    /// The records that an observer must subscribe to in order to track everything except roles,
-    /// slots, epochs and failure reports.
+    /// The subscription needed to track everything except roles, slots, epochs and failure reports.
     pub const BRIEF: Wants = Wants {
         log: None,
         packets: false,
@@ -96,7 +95,7 @@ impl View {
         disk: false,
     };
 
-    /// The records that an observer must subscribe to in order to build a complete view.
+    /// The subscription needed to build a complete view.
     pub const FULL: Wants = Wants { beliefs: true, ..View::BRIEF };
 
     /// Updates the view from a record.
@@ -136,7 +135,7 @@ impl View {
         self.nodes.get(node.index()).unwrap_or(&UNKNOWN_NODE)
     }
 
-    /// Returns each node's view, up to the highest node number seen in the records.
+    /// Iterates over the views of all nodes, up to the highest node number seen so far.
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = (NodeNo, &NodeView)> {
         self.nodes.iter().enumerate().map(|(node, view)| (NodeNo(node as u32), view))
     }
@@ -341,8 +340,7 @@ impl NodeView {
         self.known.iter().copied()
     }
 
-    /// Returns the role of the given node, according to this node. The given node may be this node
-    /// itself.
+    /// Returns the role of `node` as seen by this node. `node` may be this node's own ID.
     #[must_use]
     pub fn role_of(&self, node: NodeIx) -> NodeRole {
         self.roles.get(&node).copied().unwrap_or_default()
@@ -372,8 +370,7 @@ impl NodeView {
         voters
     }
 
-    /// Returns the config epoch of the given node, according to this node. The given node may be
-    /// this node itself.
+    /// Returns the config epoch of `node` as seen by this node. `node` may be this node's own ID.
     #[must_use]
     pub fn config_epoch_of(&self, node: NodeIx) -> Epoch {
         self.config_epochs.get(&node).copied().unwrap_or_default()

@@ -98,8 +98,7 @@ mod tests {
                 if !linked {
                     peers.iter().for_each(|&ix| node.bus.close_link(ctx, ix));
                 }
-                // Starting the election schedules a save while the deferred work is already
-                // running.
+                // The election requests a save from inside `before_sleep`.
                 node.bus.todo = Todo::FAILOVER;
             });
             assert!(lab.logged(3, "Starting a failover election for epoch 4."));

@@ -64,8 +64,8 @@ impl Bus {
         newer.find_map(|(first, last, owner)| Some((first.up_to(last).find(is_claimed)?, owner)))
     }
 
-    /// Returns a failed master that owns one of the claimed slots at the same config epoch as the
-    /// sender (`dead-owners-are-told-of`).
+    /// Finds a failed master that owns one of the claimed slots and has the same config epoch as
+    /// the sender (`dead-owners-are-told-of`).
     fn failed_owner_at_same_epoch(
         &self,
         sender: PeerIx,
@@ -183,7 +183,7 @@ impl Bus {
             });
         }
         self.then(ctx, move |bus, ctx| {
-            // A delayed packet may carry an epoch that the sender no longer has.
+            // If the packet was delayed, the sender's epoch may have changed since.
             let has_epoch = |ix| bus.table.peer(ix).config_epoch == epoch;
             if is_master && has_epoch(bus.myself) && has_epoch(sender) && bus.is_master() {
                 bus.resolve_epoch_collision(ctx, sender);
@@ -191,7 +191,7 @@ impl Bus {
         });
     }
 
-    /// Sends an UPDATE if the sender claims a slot that has a newer owner (§5.6.7).
+    /// Sends an UPDATE if the sender claims a slot whose owner has a higher config epoch (§5.6.7).
     fn correct_claim(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
         let foreign = packet.slots.without(&self.table.peer(sender).slots);
         let newer = self.newer_owner(&foreign, packet.config_epoch).map(|(_, owner)| owner);
@@ -280,8 +280,7 @@ impl Bus {
         }
     }
 
-    /// Returns the master of this node's master, if this node is a sub-replica and the version rule
-    /// `rule` is enabled.
+    /// Returns the top-level master if this node is a sub-replica and `rule` is enabled.
     pub(super) fn grandmaster(&self, rule: Rule) -> Option<PeerIx> {
         let top = self.table.peer(self.my_master()?).replica_of()?;
         (self.rules.version.has(rule) && top != self.myself).then_some(top)

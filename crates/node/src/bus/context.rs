@@ -1,10 +1,11 @@
 //! The interface between the bus and the rest of the node. The bus gets read-only state and returns
 //! [`Decision`]s.
 //!
-//! The node applies decisions after the bus has returned. Redis applies them mid-function, and the
-//! order is observable: once a node replicates a master, its log lines show a different role and
-//! its packets a different offset. Any code that follows a call that may make a decision must
-//! therefore go through [`Bus::then`], which postpones it while a decision is pending.
+//! The node applies decisions after the bus has returned, whereas Redis applies them mid-function.
+//! The order is observable: once a node becomes a replica, its log lines show a different role and
+//! its packets carry a different offset. After any call that may make a decision, the remaining
+//! code must therefore be wrapped in [`Bus::then`], which defers it until the decision has been
+//! applied.
 
 use std::borrow::Borrow;
 use std::ops::{Deref, DerefMut};
@@ -18,10 +19,10 @@ use sim_store::slot::SlotSet;
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
-/// A change outside the bus that the node has to apply on its behalf.
+/// A change that the bus asks the node to make.
 #[derive(Debug)]
 pub(crate) enum Decision {
-    /// Replicate the current master at this address.
+    /// Keep the same master, but connect to it at this address.
     Follow(Endpoint),
     /// Replicate a different master. The cached replication state is discarded unless
     /// `keeps_history` is true.
@@ -37,7 +38,7 @@ pub(crate) enum Decision {
     /// Release slots that another node has taken over. If this node is becoming a replica, it keeps
     /// the keys in those slots until it resyncs.
     ReleaseSlots { slots: Box<SlotSet>, keeps_keys: bool },
-    /// Cancel the running atomic slot migration for this reason.
+    /// Cancel the running atomic slot migration with the given reason.
     CancelMigration(&'static str),
     /// Clean up the atomic slot migrations that the replaced master left unfinished.
     AbortInheritedMigrations,
@@ -47,7 +48,7 @@ pub(crate) enum Decision {
     ExpirePause,
     /// Lift the pause now.
     EndPause,
-    /// Crash as the real server does.
+    /// Crash in the same way as the real server.
     Crash(Bug),
 }
 
@@ -57,7 +58,7 @@ pub(crate) struct ReplicationStatus {
     /// Whether a master is configured. This can lag behind the role on the bus (§7.5).
     pub(crate) has_master: bool,
     pub(crate) is_connected: bool,
-    /// True if the dataset was synced from this shard at some point.
+    /// True if this node has ever synced with its current shard.
     pub(crate) has_synced: bool,
     /// The Unix time of the last contact with the master (§8.2.2).
     pub(crate) last_contact: i64,
@@ -86,7 +87,7 @@ pub(crate) struct BusCtx<'a> {
     pub(super) cached_time: Millis,
     replication: ReplicationStatus,
     steps: Vec<BusStep>,
-    /// The number of effects that had been emitted when the first decision was made.
+    /// The length of the effect list when the first decision was made.
     effects_at_decision: usize,
 }
 
@@ -118,7 +119,8 @@ impl<'a> BusCtx<'a> {
         &self.replication
     }
 
-    /// Returns true if logging is enabled at `level`, both by `loglevel` and by an observer.
+    /// Returns true if `loglevel` allows messages at `level` and an observer has subscribed to
+    /// them.
     #[inline]
     pub(super) fn logs(&self, level: Level) -> bool {
         level >= self.config.loglevel && self.out.logs(level)

@@ -84,9 +84,9 @@ impl Bus {
         self.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
     }
 
-    /// Checks, in table order, every peer that may need a ping, a new link or the PFAIL flag
-    /// (§7.4). Healthy peers with a recent pong and no pending ping are skipped. Returns true if
-    /// any peer was newly flagged as PFAIL.
+    /// Checks each peer that may need a ping, a new link or the PFAIL flag, in table order (§7.4).
+    /// Skips healthy peers that have a recent pong and no pending ping. Returns true if any peer
+    /// was newly flagged as PFAIL.
     fn check_peers(&mut self, ctx: &mut BusCtx<'_>) -> bool {
         #[cfg(test)]
         if self.naive {
@@ -112,7 +112,7 @@ impl Bus {
         new_pfail
     }
 
-    /// Returns how long after its last pong a peer is due for another ping (§7.4.3).
+    /// Returns how long to wait after a peer's last pong before pinging it again (§7.4.3).
     pub(crate) fn ping_interval(config: &Config) -> Millis {
         config.node_timeout.half() + Millis(1)
     }
@@ -133,8 +133,8 @@ impl Bus {
         self.master_to_replace(config).is_none() && !self.is_migration_candidate(config)
     }
 
-    /// Pings one peer, closes its link or flags it as PFAIL, as needed (§7.4.2-§7.4.6). Returns
-    /// true if PFAIL was set.
+    /// Checks one peer and, if necessary, pings it, closes its link or flags it as PFAIL
+    /// (§7.4.2-§7.4.6). Returns true if PFAIL was set.
     fn check_peer(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, now: Millis) -> bool {
         let timeout = ctx.config.node_timeout;
         let table = &self.table;
@@ -183,8 +183,8 @@ impl Bus {
         }
     }
 
-    /// Samples a few nodes and returns the node with the oldest pong. Nodes that have no link, or
-    /// that already have a ping pending, are ignored (§7.3).
+    /// Samples a few nodes and returns the one with the oldest pong. Skips nodes that have no link
+    /// or already have a ping pending (§7.3).
     fn pick_ping_target(&mut self) -> Option<PeerIx> {
         let mut lottery = self.table.sampler(&mut self.gossip_draws);
         let mut silent: Option<(Millis, PeerIx)> = None;
@@ -406,7 +406,7 @@ mod tests {
         let mut lab = Lab::formed(3, 0, 1_000);
         lab.run(4_000);
         lab.isolate(0);
-        // An isolated node loses the majority as soon as it flags the others as PFAIL.
+        // An isolated node finds itself in a minority as soon as it flags the others as PFAIL.
         lab.run_until(3_000, |lab| !lab.node(0).bus.state_ok);
         let (one, other) = (lab.peer(0, 1), lab.peer(0, 2));
         let table = &lab.node(0).bus.table;

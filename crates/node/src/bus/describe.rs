@@ -93,8 +93,7 @@ impl Bus {
         Ok(())
     }
 
-    /// Writes the number of PFAIL and FAIL nodes, first for all nodes and then for masters that own
-    /// slots.
+    /// Writes the PFAIL and FAIL counts, first for all nodes and then for masters that own slots.
     fn write_failed_nodes(&self, out: &mut String) -> fmt::Result {
         for (kind, votes) in [("nodes", false), ("voting_nodes", true)] {
             let count = |flag, excluded| {

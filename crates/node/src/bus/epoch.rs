@@ -18,8 +18,7 @@ impl Bus {
         greatest.unwrap_or_default().max(self.current_epoch)
     }
 
-    /// Returns the value of `currentEpoch` after a node is assigned the config epoch `assigned`
-    /// (§9.16).
+    /// Returns the new `currentEpoch` after a node's config epoch is set to `assigned` (§9.16).
     pub(super) fn epoch_after(&self, assigned: Epoch) -> Epoch {
         if self.rules.defects.has(Defect::AssignedEpochsAreForgotten) {
             return self.current_epoch;
@@ -64,8 +63,8 @@ impl Bus {
         true
     }
 
-    /// Returns true if one of this node's replicas has requested votes and may be about to win the
-    /// election, or may have won without this node knowing (`elections-come-first`).
+    /// Returns true if one of this node's replicas has requested votes and the outcome is not known
+    /// yet (`elections-come-first`).
     fn replica_election_pending(&self, ctx: &BusCtx<'_>) -> bool {
         let Some((replica, requested_at)) = self.replica_vote_request.filter(|_| self.is_master())
         else {
@@ -76,15 +75,14 @@ impl Bus {
             && (ctx.now.millis() < expiry || !self.received_data_since(replica, expiry))
     }
 
-    /// Returns true if a packet has been received from `node` since the time `then`, or if `node`
-    /// is no longer in the table.
+    /// Returns true if `node` has been heard from since `then`, or is no longer in the table.
     fn received_data_since(&self, node: NodeIx, then: Millis) -> bool {
         let table = &self.table;
         table.find(node).is_none_or(|ix| table.peer(ix).data_received >= then)
     }
 
-    /// Advances `currentEpoch` well past any epoch that this node may have missed, if one of
-    /// `rules` is enabled.
+    /// If any of `rules` is enabled, bumps `currentEpoch` far enough to skip any epochs that this
+    /// node may have missed.
     pub(super) fn skip_epochs(&mut self, ctx: &mut BusCtx<'_>, rules: &[Rule]) {
         const MISSED: u64 = 100;
         if rules.iter().any(|&rule| self.rules.version.has(rule)) {
@@ -103,7 +101,7 @@ impl Bus {
         }
     }
 
-    /// Takes a new config epoch because this node and `other` have the same config epoch (§5.11).
+    /// Resolves a config epoch collision with `other` by taking a new epoch (§5.11).
     pub(super) fn bump_colliding_epoch(&mut self, ctx: &mut BusCtx<'_>, other: PeerIx) {
         if self.rules.defects.has(Defect::CollisionsStay) {
             return;

@@ -17,10 +17,10 @@
 //!    master without slots. A master with slots stays in FAIL for twice the node timeout, which
 //!    gives its replicas time to fail over (§6.5).
 //!
-//! Redis 6.2 evaluates the quorum only when gossip from a master arrives, so the only master of a
-//! cluster can never be marked as FAIL. Version rules change when the quorum is evaluated and whose
-//! reports count. Valkey 8.1 and later also mark a node as FAIL without a quorum when a node with a
-//! different ID answers at its address (see `handshake`).
+//! Redis 6.2 checks the quorum only when it receives gossip from a master. In a single-master
+//! cluster, the master can therefore never be marked as FAIL. Version rules change when the quorum
+//! is checked and whose reports count. Valkey 8.1 and later also mark a node as FAIL without a
+//! quorum if a different node answers at its address (see `handshake`).
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::notice::{FailEvidence, Suspicion};
@@ -71,7 +71,7 @@ impl Bus {
             && self.drop_reports(ctx, about, |report| report.reporter == reporter)
     }
 
-    /// Removes the failure reports about a node that match `should_drop`. Returns true if any were
+    /// Removes a node's failure reports if they match `should_drop`. Returns true if any were
     /// removed.
     fn drop_reports(
         &mut self,
@@ -290,8 +290,8 @@ impl Bus {
         }
     }
 
-    /// Clears FAIL on a node that is reachable again, unless it is a master that a replica may
-    /// still be about to replace (`clearNodeFailureIfNeeded`, §6.5).
+    /// Clears FAIL on a node that is reachable again. A master with slots keeps the flag for a
+    /// while, to give its replicas time to fail over (`clearNodeFailureIfNeeded`, §6.5).
     fn clear_fail_if_needed(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         let flags = self.table.flags(ix);
         let slots = self.table.peer(ix).slot_count;

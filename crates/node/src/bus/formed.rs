@@ -92,8 +92,8 @@ impl FormedCluster {
         self
     }
 
-    /// Returns the initial `nodes.conf` of the member `me`, as if the file had been saved at the
-    /// time `written`. Returns `None` if `me` is not a member (§12.1).
+    /// Returns the initial `nodes.conf` for member `me`, using `written` as the save time. Returns
+    /// `None` if `me` is not a member (§12.1).
     #[must_use]
     pub fn config_text(&self, me: NodeId, written: Millis) -> Option<String> {
         self.entries().find(|entry| entry.id == me)?;
@@ -151,9 +151,8 @@ impl Bus {
         }
     }
 
-    /// Puts the node in a steady state, as if it had been running for `cron_runs` cron runs. The
-    /// node is connected to the other members through `links`, and every member has replied
-    /// recently.
+    /// Puts the node in a steady state, as if the cron had already run `cron_runs` times. The node
+    /// is connected to the other members through `links`, and every member has replied recently.
     pub(crate) fn settle(
         &mut self,
         ctx: &mut BusCtx<'_>,

@@ -16,8 +16,7 @@ use sim_store::time::Millis;
 /// How far a gossiped pong time may be ahead of the cached clock (§5.9.2).
 const PONG_TOLERANCE: Millis = Millis(500);
 
-/// The minimum number of gossip entries at which sampling in a single pass over all nodes becomes
-/// faster.
+/// With this many gossip entries or more, it is faster to sample in a single pass over all nodes.
 const BULK_SAMPLE_THRESHOLD: usize = 20;
 
 impl Bus {
@@ -85,7 +84,8 @@ impl Bus {
         }
     }
 
-    /// Collects the PFAIL nodes to gossip, up to the number counted by the last cron run (§4.4).
+    /// Collects the PFAIL nodes for the gossip section. The number is capped at the last cron run's
+    /// PFAIL count (§4.4).
     fn append_pfail(&self, chosen: &mut Vec<PeerIx>) {
         let hidden = Flags::HANDSHAKE | Flags::NOADDR;
         let failing = self.table.order().iter().copied().filter(|&ix| {
@@ -101,7 +101,7 @@ impl Bus {
 enum Suitability {
     /// The node is skipped, but still counts as a sampling attempt.
     Skipped,
-    /// The node is skipped, and `freshnodes` is also decremented.
+    /// Like `Skipped`, but also decrements Redis's `freshnodes` counter.
     Useless,
     /// The node can be included.
     Usable,
@@ -197,7 +197,7 @@ impl Bus {
         }
     }
 
-    /// Updates the address of a failing node to the address at which the sender can reach it
+    /// Switches a failing node to its gossiped address, since the sender can reach it there
     /// (§5.9.2).
     fn try_other_address(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, gossip: &Gossip) {
         let stored = ctx.ids.endpoint(self.table.endpoint(ix));
@@ -355,8 +355,7 @@ mod tests {
         assert_eq!(gossip.flags, Flags::MASTER);
     }
 
-    /// Delivers a gossip entry about node 2 from node 1 to node 0. Returns the pong time that node
-    /// 0 has stored for node 2 afterwards.
+    /// Has node 1 gossip to node 0 about node 2. Returns node 0's resulting pong time for node 2.
     fn gossip_pong(lab: &mut Lab, flags: Flags, second: i64) -> Millis {
         let mut ping = lab.message(1, MessageType::Ping);
         let entry = lab.gossip(2, flags);
@@ -366,7 +365,8 @@ mod tests {
         lab.node(0).bus.table.pong_received(peer)
     }
 
-    /// Returns three idle nodes, node 2's index in node 0's table, and the current Unix time.
+    /// Sets up three idle nodes. Returns the lab, node 2's index in node 0's table, and the current
+    /// Unix time.
     fn quiet() -> (Lab, PeerIx, i64) {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(400);

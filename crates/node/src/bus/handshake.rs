@@ -1,5 +1,4 @@
-//! The handshake that adds a node to the cluster, and the sender ID check on outbound links (§3.8,
-//! §5.5).
+//! The node handshake and the sender ID check on outbound links (§3.8, §5.5).
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::{Ctx, LinkEnd, Notice};
@@ -60,7 +59,7 @@ impl Bus {
         self.meet_targets.len()
     }
 
-    /// Logs that `client` issued the pending `CLUSTER MEET` at `index`.
+    /// Logs the pending `CLUSTER MEET` at `index` and the client that sent it.
     pub(crate) fn log_meet(&self, ctx: &mut BusCtx<'_>, index: usize, client: &str) {
         let at = ctx.ids.endpoint(self.table.endpoint(self.meet_targets[index]));
         self.log(ctx, BusLine::MeetingBegins { at, client });

@@ -4,10 +4,10 @@
 //! reconnects. Any packets that the kernel was still retransmitting on the old link after a
 //! partition are lost.
 //!
-//! Since Valkey 8.1, a reachable peer with no inbound link is assumed to have missed the MEET or to
-//! have forgotten this node, so MEET is sent again. A forgotten node therefore rejoins immediately,
-//! because the blacklist applies only to gossip. The other nodes keep removing it again until the
-//! blacklist entry expires (§2.9).
+//! Since Valkey 8.1, a node resends MEET to any reachable peer that has no inbound link. It assumes
+//! that the peer missed the MEET or has forgotten it. The blacklist applies only to gossip, so a
+//! forgotten node rejoins immediately. The other nodes then keep removing it until the blacklist
+//! entry expires (§2.9).
 
 use crate::bus::{Bus, BusCtx, BusLine};
 use crate::effect::{Effect, LinkEnd, LinkId};
@@ -17,8 +17,8 @@ use crate::wire::packet::MessageType;
 use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
-/// The minimum time to wait for an inbound link before resending MEET. It applies if the node
-/// timeout is shorter.
+/// The minimum time to wait for an inbound link before resending MEET, even if the node timeout is
+/// shorter.
 const MIN_MEET_RETRY_DELAY: Millis = Millis(1_000);
 
 /// The state of one peer's inbound link.
@@ -35,7 +35,7 @@ struct Inbound {
 pub struct InboundLinks {
     /// Indexed by `PeerIx`.
     all: Vec<Inbound>,
-    /// The time at which tracking started. No link counts as missing before then.
+    /// The time at which tracking started. Missing links are timed from this point at the earliest.
     begun: Option<Millis>,
 }
 

@@ -39,7 +39,7 @@ pub(crate) struct Listing {
     names: Vec<Option<Arc<AnnouncedNames>>>,
 }
 
-/// The frequently changing fields of a node's line.
+/// The frequently changing fields of a `CLUSTER NODES` line.
 #[derive(Debug, Clone, Copy)]
 struct LineState {
     ping_sent: Millis,

@@ -340,7 +340,7 @@ impl BusLine<'_> {
         )
     }
 
-    /// Returns true if later versions append the node name to each ID in this line.
+    /// Returns true if newer releases add node names to the IDs in this line.
     fn names_nodes(&self) -> bool {
         !matches!(
             self,
@@ -353,8 +353,8 @@ impl BusLine<'_> {
 }
 
 impl Bus {
-    /// Appends the node name in parentheses to each node ID in `line`. If a node has no name, the
-    /// parentheses are empty. Since Valkey 9.1, they contain the node's address instead.
+    /// Adds the node's name in parentheses after each node ID in `line`. An unnamed node gets empty
+    /// parentheses or, since Valkey 9.1, its address.
     fn with_names(&self, ctx: &BusCtx<'_>, line: &str) -> String {
         const DIGITS: usize = 40;
         let has_address = NAME_DEFAULTS_TO_ADDRESS.is_in(ctx.config.version.release());

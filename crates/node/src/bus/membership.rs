@@ -1,5 +1,4 @@
-//! Removal of nodes from the table, and the blacklist that prevents forgotten nodes from being
-//! added again (§2.5, §2.9).
+//! Node removal and the blacklist, which prevents forgotten nodes from being re-added (§2.5, §2.9).
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::notice::{FailEvidence, Suspicion};

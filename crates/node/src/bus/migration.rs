@@ -99,15 +99,15 @@ impl Bus {
         let (target, before) = self.find_target(ctx, most);
         let skips_dead_replicas = self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
         let Some(target) = target.filter(|_| before == 0 || skips_dead_replicas) else { return };
-        // At the start of a partition, the connection to the master still appears to be up. With
-        // `disconnected-replicas-stay`, only the time until the last packet from the master counts
-        // towards the migration delay.
+        // When a partition starts, the link to the master still appears to be up. With
+        // `disconnected-replicas-stay`, the migration delay is therefore measured up to the
+        // master's last packet instead of the current time.
         let last_packet = self.table.peer(master).data_received;
         let now = if is_cautious { last_packet } else { ctx.now.millis() };
         let orphaned_for = now - self.table.history(target).orphaned_time;
-        // An earlier candidate may be alive but not know about the orphaned master. Each later
-        // candidate therefore waits for one more node timeout, which is long enough to find out
-        // whether an earlier candidate has migrated (§7.4.3).
+        // A higher-ranked candidate may be alive but unaware of the orphaned master. Each candidate
+        // therefore waits one extra node timeout per rank, which is long enough to learn whether
+        // another one has migrated (§7.4.3).
         let delay = ctx.config.timing().replica_migration_delay();
         if orphaned_for > delay + ctx.config.node_timeout.times(before) {
             self.log(ctx, BusLine::Migrating { to: self.id_of(ctx.ids, target) });
@@ -118,8 +118,7 @@ impl Bus {
         }
     }
 
-    /// Returns the first orphaned master and the number of migration candidates that come before
-    /// this replica.
+    /// Returns the first orphaned master and this replica's rank among the migration candidates.
     ///
     /// A replica is a candidate if its master has the highest number of replicas, even if the
     /// replica has failed (15.24). Candidates are ordered by node ID.

@@ -146,7 +146,7 @@ pub struct Bus {
     /// The highest config epoch of each master, as reported by its replicas
     /// (`old-messages-are-dropped`).
     reported_epochs: BTreeMap<NodeIx, Epoch>,
-    /// The last of this node's replicas to request votes, and the time of the request
+    /// The most recent vote request from one of this node's replicas: who sent it and when
     /// (`elections-come-first`).
     replica_vote_request: Option<(NodeIx, Millis)>,
     /// The time at which this node last resumed after a stall (`minorities-decide-nothing`).
@@ -175,7 +175,7 @@ pub struct Bus {
     pub shards: Shards,
     /// Tracks which sibling replicas have marked their master as FAIL.
     pub siblings: Siblings,
-    /// Tracks incoming pings, to detect an incomplete handshake.
+    /// Each peer's inbound link, used to detect an incomplete handshake.
     pub introductions: InboundLinks,
     /// Targets of `CLUSTER MEET` that have not yet sent a packet under their real ID.
     meet_targets: Vec<PeerIx>,
@@ -190,7 +190,8 @@ pub struct Bus {
     bytes: BusBytes,
     /// The view that was last published to observers, or `None` if there are no observers.
     pub told: Option<Box<PublishedView>>,
-    /// Disables the cron's shortcuts, so that tests can compare it with a full scan of all peers.
+    /// Disables the cron's optimisations, so that tests can compare the optimised cron with a full
+    /// scan of all peers.
     #[cfg(test)]
     pub(crate) naive: bool,
 }
@@ -213,7 +214,7 @@ impl Bus {
             current_epoch: Epoch(0),
             last_vote_epoch: Epoch(0),
             state_ok: false,
-            // This placeholder is visible until the first state update.
+            // CLUSTER INFO shows this initial value until the first state update.
             size: if rules.version.release().logs_node_names() { 0 } else { 1 },
             slots: SlotMap::default(),
             todo: Todo::NOTHING,

@@ -35,7 +35,7 @@ pub struct NodesConfEntry {
     pub master: Option<NodeId>,
     /// True if a ping was pending when the file was saved.
     pub ping_pending: bool,
-    /// True if the node had ever replied with a PONG.
+    /// True if a PONG had been received from the node when the file was saved.
     pub answered: bool,
     pub config_epoch: Epoch,
     pub slots: Arc<SlotSet>,
@@ -45,7 +45,7 @@ pub struct NodesConfEntry {
     pub importing: Vec<(Slot, NodeId)>,
 }
 
-/// An error in loading `nodes.conf` (§12.3).
+/// An error that occurs while loading `nodes.conf` (§12.3).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NodesConfError {
     /// The file is malformed.

@@ -37,8 +37,8 @@ impl Bus {
         slots.importing.extend(open.importing.iter().filter_map(known));
     }
 
-    /// Updates each migrating or importing slot whose source or target has become a replica, so
-    /// that the slot refers to the new master.
+    /// Redirects open slots after a failover. If a slot's source or target has become a replica,
+    /// its new master takes its place.
     pub(super) fn follow_open_slots(&mut self) {
         if !self.rules.version.has(Rule::ImportsFollowFailovers) {
             return;

@@ -17,7 +17,7 @@ use sim_store::time::Millis;
 
 const FIRST_CONFIG_HAS_PORTS: Since = Since::VALKEY;
 
-/// The time for which a forgotten node stays blacklisted (§2.9).
+/// How long a forgotten node stays blacklisted (§2.9).
 const FORGOTTEN_FOR: Millis = Millis(60_000);
 
 impl Bus {
@@ -84,8 +84,8 @@ impl Bus {
         Ok(())
     }
 
-    /// Makes this node ignore unknown nodes in gossip for one minute after a restart, because the
-    /// blacklist does not survive a restart (`restarted-nodes-add-none`).
+    /// Ignores unknown nodes in gossip for one minute after a restart, because the blacklist is not
+    /// persisted (`restarted-nodes-add-none`).
     pub(crate) fn note_restart(&mut self, now: Millis) {
         if self.rules.version.has(Rule::RestartedNodesAddNone) {
             self.gossip_adds_ignored_until = now + FORGOTTEN_FOR;

@@ -18,8 +18,8 @@ impl Bus {
     /// Returns true if the packet predates one that was already processed
     /// (`old-messages-are-dropped`).
     ///
-    /// A packet is stale if its `currentEpoch` is below the sender's known config epoch, or if it
-    /// gossips an older pong time than the same sender did before.
+    /// A packet is stale if its `currentEpoch` is below the sender's known config epoch, or if a
+    /// pong time in its gossip is older than one that the sender has already reported.
     fn is_outdated(&mut self, sender: PeerIx, packet: &Packet) -> bool {
         if !self.rules.version.has(Rule::OldMessagesAreDropped) {
             return false;
@@ -79,7 +79,7 @@ impl Bus {
         None
     }
 
-    /// Applies the header fields that every packet from a known sender carries (§5.1.4, §5.1.5).
+    /// Processes the common header of a packet from a known sender (§5.1.4, §5.1.5).
     fn note_header(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
         let peer = self.table.peer_mut(sender);
         peer.data_received = ctx.now.millis();
@@ -130,7 +130,7 @@ impl Bus {
         });
     }
 
-    /// Runs the processing that PING, MEET and PONG share (§5.5, §5.6).
+    /// The common handler for PING, MEET and PONG (§5.5, §5.6).
     fn receive_heartbeat(
         &mut self,
         ctx: &mut BusCtx<'_>,

@@ -51,7 +51,7 @@ impl Bus {
         self.log(ctx, BusLine::NewShard { shard: ShardId(founder) });
     }
 
-    /// Becomes an empty master of a new shard (CLUSTER REPLICATE NO ONE).
+    /// Turns this node into an empty master in a new shard (CLUSTER REPLICATE NO ONE).
     pub(crate) fn leave_master(&mut self, ctx: &mut BusCtx<'_>, client: &str) {
         self.log(ctx, BusLine::LeavesMaster { client });
         self.become_empty_master(ctx);

@@ -112,8 +112,8 @@ impl Bus {
         self.table.peer_mut(me).set_replica_of(Some(master));
         self.add_replica(master, me);
         let is_other_shard = self.rules.version.has_shards() && !self.same_shard(master, me);
-        // In versions that replicate open slots, the slots remain open as long as the node stays in
-        // the same shard.
+        // In versions that replicate open slots, a node keeps its open slots unless it changes
+        // shards.
         if is_other_shard || !self.rules.version.has(Rule::ReplicasKnowOpenSlots) && was_master {
             self.slots.close_all();
         }

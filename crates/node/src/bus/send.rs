@@ -117,7 +117,8 @@ impl Bus {
             && (master == Some(self.myself) || master == self.my_master())
     }
 
-    /// Returns the outbound link to a node, unless broadcasts skip that node (§4.5, §4.6).
+    /// Returns the link to use when broadcasting to a node, or `None` if the node should be skipped
+    /// (§4.5, §4.6).
     fn broadcast_link(&self, ix: PeerIx) -> Option<LinkId> {
         let left_out = self.table.flags(ix).any(Flags::MYSELF | Flags::HANDSHAKE);
         self.table.link(ix).filter(|_| !left_out)
@@ -128,7 +129,7 @@ impl Bus {
         self.multicast(ctx, kind, body, |_, _| true);
     }
 
-    /// Sends the same message to the nodes that `is_receiver` selects.
+    /// Sends the same message to every node that matches `is_receiver`.
     pub(super) fn multicast(
         &mut self,
         ctx: &mut BusCtx<'_>,

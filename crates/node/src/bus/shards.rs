@@ -147,8 +147,8 @@ impl Bus {
         }
         let is_replaced = version.has(Rule::ReplacedHeirsGetNothing) && {
             let followed = known.peer(new_master).replica_of();
-            // A replica's header contains its master's config epoch, so the sender may have
-            // mistaken that value for the replica's own epoch (§4.2).
+            // A replica advertises its master's config epoch, so the sender may have mistaken that
+            // for the replica's own epoch (§4.2).
             followed.is_some_and(|master| {
                 let epoch = known.peer(master).config_epoch;
                 epoch > claimed_epoch || epoch == claimed_epoch && master != sender

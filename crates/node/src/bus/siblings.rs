@@ -40,8 +40,8 @@ impl Bus {
         self.table.flags(ix).is_master() && self.table.peer(ix).slot_count > 0
     }
 
-    /// Returns true if this replica and its shard both have rank 0, and all replicas of `master`
-    /// have marked it as FAIL.
+    /// Returns true if this replica and its shard both have rank 0, and every replica of `master`
+    /// agrees that the master has failed.
     pub(super) fn is_best_replica(&self, ctx: &BusCtx<'_>, master: PeerIx) -> bool {
         let knows = |&ix: &PeerIx| match ix == self.myself {
             true => self.siblings.my_master_failed,
@@ -67,8 +67,8 @@ impl Bus {
         }
     }
 
-    /// Abandons the running election if another node's config epoch has reached the epoch of the
-    /// election. Such an election can no longer be won.
+    /// Abandons the current election if another node's config epoch has caught up with the
+    /// election's epoch. At that point, the election can no longer be won.
     pub(super) fn abandon_stale_election(
         &mut self,
         ctx: &mut BusCtx<'_>,

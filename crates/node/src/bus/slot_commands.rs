@@ -11,8 +11,8 @@ use sim_store::time::Millis;
 
 /// The releases that save `nodes.conf` before announcing an imported slot.
 ///
-/// A command that was blocked by a client pause runs after the regular save, so Valkey saves the
-/// file again before it broadcasts.
+/// A paused command runs after the regular save, so Valkey saves the file again before
+/// broadcasting.
 const SAVES_BEFORE_ANNOUNCING_IMPORT: Since = Since::VALKEY;
 
 /// The actions of CLUSTER SETSLOT.
@@ -126,7 +126,7 @@ impl Bus {
             && self.slots.owner(slot) == Some(self.myself)
     }
 
-    /// Logs that the keys of a slot are deleted after an atomic migration.
+    /// Logs the deletion of a slot's keys after an atomic migration.
     pub(crate) fn log_dirty_slot(&self, ctx: &mut BusCtx<'_>, slot: Slot) {
         let (me, shard) = self.id_and_shard(ctx.ids, self.myself);
         self.log(ctx, BusLine::DirtySlot { slot, me, shard });

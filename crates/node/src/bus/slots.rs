@@ -91,7 +91,7 @@ impl SlotMap {
         })
     }
 
-    /// Updates the boundary set for the slot at index `at`.
+    /// Recomputes whether the slot at index `at` starts a new range.
     fn update_boundary(&mut self, at: usize) {
         let Some(slot) = Slot::new(at as u16).filter(|_| at > 0) else { return };
         let is_border = self.owner_at(at) != self.owner_at(at - 1);

@@ -22,7 +22,7 @@ const LOGS_WHY_DOWN: Since = Since::VALKEY;
 struct MasterCounts {
     all: u32,
     reachable: u32,
-    /// True if any slot is owned by a node marked FAIL, whatever its role.
+    /// True if any slot owner is marked FAIL, even if it is flagged as a replica.
     slots_failing: bool,
 }
 
@@ -90,7 +90,7 @@ impl Bus {
         masters().filter(answers).count() >= majority(masters().count())
     }
 
-    /// Returns the reason for the cluster state, as of the last update.
+    /// Returns why the cluster was up or down at the last state update.
     pub(super) fn coverage(&self) -> Coverage {
         let MasterCounts { all, reachable, .. } = self.masters.masters;
         let table = &self.table;

@@ -37,7 +37,7 @@ fn initial_state_is_down_with_size_one_2_6() {
 fn any_sender_sets_fail_and_pong_clears_it_15_9() {
     let mut lab = Lab::formed(3, 3, 1_000);
     lab.run(4_000);
-    // A replica sends FAIL about another replica and a master, both of which are healthy.
+    // Node 4, a replica, broadcasts FAIL for a healthy replica and a healthy master.
     broadcast_fail(&mut lab, 4, 5);
     broadcast_fail(&mut lab, 4, 0);
     assert!(flags(&mut lab, 1, 5).any(Flags::FAIL), "FAIL should be set immediately");
@@ -46,7 +46,7 @@ fn any_sender_sets_fail_and_pong_clears_it_15_9() {
     assert!(!flags(&mut lab, 1, 5).any(Flags::FAIL), "a replica is cleared by its next pong");
     let text = format!("Clear FAIL state for node {}: replica is reachable again.", id(5));
     assert!(lab.logged(1, &text));
-    // A master without a replica keeps its slots.
+    // A master with no replicas keeps its slots, so FAIL takes longer to clear.
     let mut lab = Lab::formed(3, 0, 1_000);
     lab.run(4_000);
     broadcast_fail(&mut lab, 2, 0);

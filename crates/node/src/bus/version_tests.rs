@@ -20,7 +20,7 @@ fn converged(rule: Option<Rule>) -> Lab {
     lab
 }
 
-/// Runs `experiment` without and then with `rule`, and returns both results.
+/// Runs `experiment` twice, with `rule` off and then on. Returns both results.
 fn without_and_with<T>(rule: Rule, experiment: impl Fn(&mut Lab) -> T) -> (T, T) {
     (experiment(&mut converged(None)), experiment(&mut converged(Some(rule))))
 }

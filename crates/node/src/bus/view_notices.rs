@@ -19,10 +19,10 @@ use sim_store::slot::owners::{OwnedRun, Owners};
 /// The view as last published to observers.
 #[derive(Debug, Clone, Default)]
 pub struct PublishedView {
-    /// The observer generation that this view was published to. The generation changes whenever an
+    /// The observer generation when this view was published. The generation changes whenever an
     /// observer is attached.
     audience: u32,
-    /// The change counters of the node table and the slot map at the time of publication.
+    /// The change counters of the node table and the slot map when the view was last published.
     topology: Option<u64>,
     changes: Option<u64>,
     roles: BTreeMap<NodeIx, NodeRole>,

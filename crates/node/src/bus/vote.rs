@@ -1,9 +1,9 @@
 //! The master's side of an election, as in `clusterSendFailoverAuthIfNeeded` (§8.4, §5.10).
 //!
-//! Only masters that own slots vote. Any other node ignores the request silently, and so does a
-//! master that is excluded by the experimental rules `takeovers-have-no-vote` or
-//! `minorities-do-not-vote`. Otherwise, `may_vote` refuses the vote for the first of these reasons
-//! that applies:
+//! Only masters that own slots can vote. Other nodes silently ignore the request, as do masters
+//! excluded by the experimental rules `takeovers-have-no-vote` and `minorities-do-not-vote`.
+//! `may_vote` then checks the following conditions in order, and refuses the vote if any of them
+//! holds:
 //!
 //! 1. The request's epoch is lower than the voter's `currentEpoch`, so the election is stale.
 //! 2. The voter has just restarted and its cluster state is not `ok` yet (Valkey 9.1).
@@ -18,9 +18,9 @@
 //! 7. A requested slot is owned by a node with a higher config epoch than the request's, so the
 //!    replica's view is stale. Valkey 8.1 and later also send the replica an UPDATE.
 //!
-//! There is no refusal message. The voter logs the reason, and an election without a majority
-//! times out. A granted vote is saved to `nodes.conf` before the ACK leaves, which prevents a
-//! second vote in the same epoch after a restart.
+//! There is no refusal message. The voter just logs the reason, and the election times out if it
+//! does not reach a majority. A vote is saved to `nodes.conf` before the ACK is sent, so a
+//! restarted node cannot vote twice in the same epoch.
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::Notice;
@@ -32,8 +32,8 @@ use sim_store::id::NodeId;
 use sim_store::rules::{Defect, Rule};
 
 impl Bus {
-    /// Returns true if this node replaced a master with a takeover, and the old master may still be
-    /// voting on behalf of the same shard (`takeovers-have-no-vote`).
+    /// Returns true if this node was promoted by a takeover and the old master may still be voting
+    /// for the same shard (`takeovers-have-no-vote`).
     fn old_master_may_vote(&self) -> bool {
         let follows_me = |old| self.table.peer(old).replica_of() == Some(self.myself);
         self.rules.version.has(Rule::TakeoversHaveNoVote)

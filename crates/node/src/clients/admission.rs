@@ -1,7 +1,7 @@
 //! Enforces `maxclients` for new client and replica connections (§1.2).
 //!
-//! The cluster bus counts towards the limit with two links per known peer, even if those links are
-//! not connected. Bus links themselves are never rejected.
+//! Each known peer counts as two connections towards the limit, even if its bus links are down. Bus
+//! links themselves are never rejected.
 
 use crate::Node;
 use crate::clients::command;
@@ -34,7 +34,7 @@ impl Node {
         2 * self.bus.table.len().saturating_sub(1)
     }
 
-    /// Returns true if another connection fits under `maxclients`, and updates the connection
+    /// Returns true if `maxclients` allows another connection. Also updates the connection
     /// statistics.
     fn admits_another(&mut self) -> bool {
         let taken = self.client_connections() + self.cluster_connections();

@@ -36,8 +36,8 @@ pub struct Clients {
     pub(crate) pause: Option<Pause>,
     /// True while writes are paused for the final step of an atomic slot migration.
     pub(crate) paused_for_migration: bool,
-    /// The end time of the latest pause. Unpausing does not reset it (fixed in Redis 6.2.8), so a
-    /// later, shorter pause lasts until the earlier deadline.
+    /// The end time of the latest pause. Before Redis 6.2.8, unpausing does not reset it, so a new,
+    /// shorter pause inherits the old deadline.
     pause_end: Millis,
     pub(crate) slot_traffic: SlotTraffics,
     pub(crate) acl: AclUsers,
@@ -52,7 +52,7 @@ pub struct Clients {
     pub(crate) waiting: Vec<LinkId>,
     /// The clients blocked on each key, in the order they blocked.
     blocked: BTreeMap<Vec<u8>, Vec<LinkId>>,
-    /// Keys with blocked clients that the current command has modified.
+    /// Keys that the current command has modified and that clients are blocked on.
     pub(crate) ready: Vec<Vec<u8>>,
     /// The ID of the last client that the cron visited.
     pub(crate) cron_cursor: u64,
@@ -331,8 +331,8 @@ impl Clients {
         }
     }
 
-    /// Signals that a key was modified. This invalidates tracking clients, fails transactions that
-    /// watch the key, and marks it ready for blocked clients.
+    /// Signals that a key was modified. This notifies tracking clients, aborts transactions that
+    /// watch the key, and marks the key as ready for blocked clients.
     #[inline]
     pub(crate) fn touch(&mut self, key: &[u8]) {
         if self.tracked.is_used() {

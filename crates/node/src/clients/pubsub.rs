@@ -1,6 +1,7 @@
 //! Pub/sub subscriptions of a node's own clients.
 //!
-//! Messages reach other nodes over the cluster bus (§4.7), which is handled elsewhere.
+//! The cluster bus forwards messages to other nodes (§4.7). This module only handles local
+//! delivery.
 
 use std::collections::BTreeMap;
 

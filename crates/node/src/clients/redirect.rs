@@ -21,7 +21,7 @@ pub enum Redirect {
     CrossSlot,
     /// The slot is being migrated, and only some of the keys are on this node.
     TryAgain,
-    /// This node owns the slot again but is still deleting its stale keys.
+    /// This node has regained the slot but is still deleting the old keys in it.
     Trimming,
     /// The slot has no owner.
     NotServed,
@@ -38,7 +38,7 @@ pub enum Redirect {
 #[derive(Debug, Default)]
 struct KeySummary<'a> {
     first: &'a [u8],
-    /// The slot of the first key and its owner.
+    /// The first key's slot and the node that owns that slot.
     target: Option<(Slot, PeerIx)>,
     migrating: Option<PeerIx>,
     importing: bool,
@@ -101,7 +101,7 @@ pub(crate) fn check(
     Ok(Some(target.0))
 }
 
-/// Returns the redirect for a blocked client whose key is no longer served here (§11.13). If
+/// Returns the redirect for a blocked client if this node no longer serves its key (§11.13). If
 /// `reads` is set, a READONLY client may stay blocked on a replica.
 pub(crate) fn for_blocked_client(node: &Node, key: &[u8], reads: bool) -> Option<Redirect> {
     if !node.in_cluster_mode() {
@@ -120,7 +120,7 @@ pub(crate) fn for_blocked_client(node: &Node, key: &[u8], reads: bool) -> Option
     }
 }
 
-/// Adds the keys of one command to the summary (§11.2).
+/// Adds a command's keys to `keys` (§11.2).
 fn collect_keys<'a>(
     node: &mut Node,
     spec: &Spec,

@@ -48,7 +48,7 @@ impl Node {
         }
     }
 
-    /// Counts the input and output of a blocked command that has been served.
+    /// Updates the slot's byte counters once a blocked command has been served.
     pub(super) fn count_slot_wait(&mut self, client: LinkId, key: &[u8], reply: &Reply) {
         if !self.config.counts_slots() {
             return;

@@ -51,8 +51,7 @@ impl Traffic {
         let passed = |kind: usize| totals[kind].saturating_sub(self.sampled[kind]);
         let in_a_second = 1_000 / PERIOD_MS as u64;
         self.end_sample([0, 1, 2].map(|kind| passed(kind) * in_a_second));
-        // All traffic since the last call belongs to the first sample, so the remaining samples are
-        // empty.
+        // Any traffic since the last call went into the first sample. Fill the rest with zeros.
         let over = usize::try_from(elapsed / PERIOD_MS).unwrap_or(1);
         for _ in 1..over.min(SAMPLES + 1) {
             self.end_sample(Totals::default());
@@ -90,7 +89,7 @@ impl Node {
         stats.traffic.input += bytes;
     }
 
-    /// Counts the bytes sent by the effects, starting at index `from` in the effect list.
+    /// Adds the effects from index `from` onwards to the output byte count.
     #[inline]
     pub(crate) fn count_output(&mut self, ctx: &Ctx<'_>, from: usize) {
         for effect in ctx.out.effects.get(from..).unwrap_or_default() {
@@ -128,7 +127,7 @@ pub(super) fn reply_bytes(reply: &Reply) -> u64 {
         Reply::Array(parts) | Reply::Set(parts) | Reply::Push(parts) | Reply::Map(parts) => {
             array_bytes(parts.len(), parts)
         }
-        // In RESP2, `Pairs` drops the `*2` header of each pair and `PairedMap` adds one.
+        // In RESP2, `Pairs` is a flat array, whereas `PairedMap` has a `*2` header for each pair.
         Reply::Pairs(pairs) => {
             array_bytes(2 * pairs.len(), pairs) - pairs.len() as u64 * line_bytes(1)
         }
@@ -142,7 +141,7 @@ fn bulk_bytes(len: usize) -> u64 {
     line_bytes(digits(len as u64)) + len as u64 + 2
 }
 
-/// This function is never inlined, which allows `reply_bytes` to be inlined into its loop. That
+/// Keeping this function out of line lets the compiler inline `reply_bytes` into the loop. That
 /// matters for the COMMAND reply, which has thousands of elements.
 #[inline(never)]
 fn array_bytes(len: usize, parts: &[Reply]) -> u64 {

@@ -1,4 +1,4 @@
-//! The description of a directive: its names, valid values and storage.
+//! Directive metadata: names, valid values and storage.
 
 use crate::config::Config;
 use crate::config::setting::{Setting, SettingKind};
@@ -17,7 +17,7 @@ pub struct Directive {
     pub(super) storage: ValuePlace,
 }
 
-/// The place where a directive's value is stored.
+/// Where a directive's value is stored.
 #[derive(Debug)]
 pub(super) enum ValuePlace {
     /// Stored as text in [`Config::kept`], with this default.

@@ -21,8 +21,8 @@ impl Config {
         u64::try_from(bytes).unwrap_or_default()
     }
 
-    /// Returns how long a Valkey source pauses writes while it waits for the target to request the
-    /// slots.
+    /// Returns how long a Valkey migration source pauses writes while waiting for the target to
+    /// request the slots.
     pub(crate) fn slot_export_pause(&self) -> Millis {
         Millis(2 * self.later_number("cluster-manual-failover-timeout"))
     }

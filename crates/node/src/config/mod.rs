@@ -174,11 +174,11 @@ pub enum DisklessLoad {
     Disabled,
     /// Only when the replica has no keys.
     OnEmptyDb,
-    /// Always. The old keys are kept until the load completes.
+    /// Always load from the socket. The old keys are kept until the load completes.
     SwapDb,
 }
 
-/// An error in setting a `redis.conf` directive.
+/// An error returned when setting a `redis.conf` directive.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[warn(missing_docs)]
 pub enum ConfigError {
@@ -262,8 +262,8 @@ impl Config {
         later(name).filter(|later| later.since.is_in(self.version.release()))
     }
 
-    /// Returns true if this version rejects a Redis 6.2 directive. Other obsolete directives are
-    /// still accepted and ignored.
+    /// Returns true if the directive exists in Redis 6.2 but is rejected by this version. Other
+    /// obsolete directives are still accepted and ignored.
     fn is_removed(&self, directive: &Directive) -> bool {
         directive.name == "gopher-enabled" && DROPS_GOPHER.is_in(self.version.release())
     }

@@ -12,7 +12,7 @@ const SELECTS_SLOT_STATS: Since = Since::redis(8, 4);
 pub struct LaterDirective {
     pub name: &'static str,
     pub default: &'static str,
-    /// The releases that introduced the directive.
+    /// The first Redis and Valkey releases that have this directive.
     pub since: Since,
 }
 

@@ -80,8 +80,8 @@ impl Config {
         file.finish()
     }
 
-    /// Returns the config file lines for a directive. Each line comes with a flag that is true if
-    /// the line must be appended when the file does not already contain it.
+    /// Returns the config file lines for a directive. Each line is paired with a flag that says
+    /// whether to append it if it is missing from the file.
     fn directive_lines(&self, directive: &Directive) -> Vec<(String, bool)> {
         let (name, value) = (directive.name, directive.get(self));
         let default = directive.get(&Config::default());
@@ -116,7 +116,7 @@ impl Config {
 /// A config file that is being rewritten.
 struct ConfFile {
     lines: Vec<String>,
-    /// For each option, the numbers of the lines that have not been overwritten yet.
+    /// The line numbers still available for reuse, by option.
     unused_lines: BTreeMap<String, VecDeque<usize>>,
     /// The options that have been rewritten.
     rewritten: BTreeSet<&'static str>,
@@ -178,7 +178,7 @@ fn limit_line(line: &str) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// Formats a byte count in the largest unit that divides it.
+/// Formats a byte count using the largest unit that gives a whole number.
 fn memory(bytes: &str) -> String {
     let Some(bytes) = number::parse(bytes.as_bytes()).filter(|&bytes| bytes != 0) else {
         return bytes.to_owned();

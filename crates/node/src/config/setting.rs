@@ -26,7 +26,7 @@ pub enum SettingKind {
     Address,
     /// A list of save points, each given as a number of seconds and a number of changes.
     SavePoints,
-    /// Groups of a client class, a hard limit, a soft limit and a number of seconds.
+    /// One or more `<class> <hard limit> <soft limit> <seconds>` groups.
     OutputLimits,
     /// Keyspace notification flags.
     Events,
@@ -63,7 +63,7 @@ pub enum AppendFsync {
     No,
 }
 
-/// The reason why a value is invalid for a directive.
+/// Why a directive's value is invalid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mismatch {
     /// A reason that Redis includes in its error reply.

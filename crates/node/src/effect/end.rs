@@ -1,4 +1,4 @@
-//! The ways in which a process can terminate (Appendix B).
+//! Process termination (Appendix B).
 
 use std::borrow::Cow;
 
@@ -29,7 +29,7 @@ pub enum Bug {
     Segfault(u64),
 }
 
-/// The cause of a process's termination, which determines what survives on disk (Appendix B).
+/// How a process terminated. This determines what survives on disk (Appendix B).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Death {
     /// A clean shutdown, which saves according to the configuration.

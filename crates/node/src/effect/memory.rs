@@ -4,7 +4,7 @@
 //! From time to time, a *census* walks all data to count the memory in use. The bound is the result
 //! of the last census plus an estimate of everything allocated since then.
 //!
-//! Freed memory is not accounted for until the next census. A census is rare unless the bound is
+//! Freed memory is not subtracted until the next census. Censuses are rare unless the bound is
 //! close to the limit.
 
 use std::fmt;
@@ -15,7 +15,7 @@ use sim_store::keys::footprint::{Footprint, MemoryTally};
 /// The default budget, which is enough for two strings of the maximum Redis size.
 pub const DEFAULT_MEMORY_BUDGET: u64 = 1536 << 20;
 
-/// A byte count that is displayed in `redis.conf` notation, using the largest unit that divides it.
+/// A byte count, displayed in `redis.conf` notation with the largest unit that divides it evenly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ByteSize(pub u64);
 
@@ -100,8 +100,8 @@ impl MemoryLedger {
         self.limit.saturating_sub(self.used())
     }
 
-    /// Returns the amount by which small allocations may exceed the limit. Without this slack,
-    /// memory use would have to be recounted for every command when the budget is nearly exhausted.
+    /// Returns how far small allocations may exceed the limit. Without this slack, a nearly
+    /// exhausted budget would force a recount on every command.
     #[inline]
     pub fn slack(&self) -> u64 {
         self.limit / 32
@@ -121,15 +121,14 @@ impl MemoryLedger {
         self.note_work(bytes);
     }
 
-    /// Records an amount of work, measured as the number of bytes that would cost as much to
-    /// allocate.
+    /// Records work other than allocation. `bytes` is the size of an allocation with the same cost.
     #[inline]
     pub(crate) fn note_work(&mut self, bytes: u64) {
         self.work = self.work.wrapping_add(bytes);
     }
 
-    /// Returns the total of all allocations and other recorded work. The counter wraps on overflow.
-    /// Any increase while a script is running is added to the cost of that script.
+    /// Returns a wrapping counter of all allocations and other recorded work. A running script is
+    /// charged for any increase.
     #[cfg(feature = "scripts")]
     pub(crate) fn work(&self) -> u64 {
         self.work
@@ -161,13 +160,12 @@ impl MemoryLedger {
         self.wants_census |= self.is_tight;
     }
 
-    /// Records that a large part of the data may have been copied or freed.
+    /// Records a bulk operation that may have copied or freed a lot of data.
     pub(crate) fn note_bulk_change(&mut self) {
         self.wants_census |= self.used() > self.slack();
     }
 
-    /// Returns true if the estimated allocations have grown so large that memory use has to be
-    /// recounted.
+    /// Returns true if enough has been allocated since the last count to require a recount.
     #[inline]
     pub fn is_census_due(&self) -> bool {
         self.charged > self.slack() && (self.charged > self.limit / 8 || self.available() == 0)
@@ -177,7 +175,7 @@ impl MemoryLedger {
     /// command runs.
     #[inline]
     pub fn begin_command(&mut self) -> bool {
-        /// The number of objects that a census may visit per command, on average.
+        /// The average number of objects per command that recounting memory is allowed to visit.
         const OBJECTS_PER_COMMAND: u64 = 4;
         self.commands += 1;
         self.wants_census
@@ -195,8 +193,8 @@ impl MemoryLedger {
     /// Replaces the estimate with an exact count of the memory in use. If the count exceeds the
     /// limit, a refusal is recorded.
     pub fn settle(&mut self, counted: MemoryTally) {
-        // Large allocations are often messages in flight, which will have been freed by the next
-        // command.
+        // Large allocations are often in-flight messages that are freed before the next command, so
+        // count again then.
         self.wants_census = self.charged > self.slack();
         (self.counted, self.charged, self.commands, self.is_tight) = (counted, 0, 0, false);
         if counted.bytes > self.limit {

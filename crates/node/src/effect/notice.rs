@@ -1,4 +1,4 @@
-//! Structured notices through which observers see what a node decided and why.
+//! Structured notices that tell observers what a node decided and why.
 //!
 //! A notice carries the evidence behind a decision, which Redis's log often omits. There are two
 //! kinds:
@@ -55,7 +55,7 @@ pub enum Notice {
         epoch: Epoch,
         /// The number of sibling replicas known to have a higher offset.
         rank: u32,
-        /// The delay that preceded the election.
+        /// The delay before the election started.
         delay: Millis,
         /// This replica's replication offset.
         offset: u64,
@@ -70,7 +70,7 @@ pub enum Notice {
     },
     /// This master granted its vote to a replica (§8.4).
     Vote { to: NodeIx, epoch: Epoch },
-    /// This master refused its vote to a replica (§8.4).
+    /// This master refused to vote for a replica (§8.4).
     VoteRefused {
         to: NodeIx,
         /// The epoch of the request.
@@ -88,7 +88,7 @@ pub enum Notice {
     },
     /// This replica was promoted and took over its master's slots (§8.6).
     Promoted {
-        /// The replaced master.
+        /// The old master.
         over: NodeIx,
         /// The new master's config epoch.
         epoch: Epoch,
@@ -142,7 +142,7 @@ pub enum Notice {
     ReportOver { about: NodeIx, by: NodeIx },
     /// A node's role changed.
     Role {
-        /// The node, which may be the emitting node itself.
+        /// The node whose role changed. This may be the local node.
         of: NodeIx,
         role: NodeRole,
     },
@@ -157,7 +157,7 @@ pub enum Notice {
     },
     /// A node's config epoch changed (§2.8).
     ConfigEpoch {
-        /// The node, which may be the emitting node itself.
+        /// The node whose epoch changed. This may be the local node.
         of: NodeIx,
         epoch: Epoch,
     },
@@ -262,14 +262,15 @@ impl From<&Config> for Settings {
 /// The reason why a node was flagged as PFAIL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Suspicion {
-    /// A ping went unanswered, and no other packet arrived, for longer than the node timeout.
+    /// A ping has been pending for longer than the node timeout, and nothing else has arrived from
+    /// the peer in that time.
     Silent {
         /// How long the peer has been unresponsive, according to the local clock.
         unanswered: Millis,
         /// The node timeout.
         allowed: Millis,
     },
-    /// The node already had the flag when it was added, from gossip or from `nodes.conf`.
+    /// The node was already flagged when it was added from gossip or `nodes.conf`.
     Inherited,
 }
 
@@ -289,7 +290,7 @@ pub enum FailEvidence {
     Inherited,
 }
 
-/// The reason for a node's cluster state.
+/// The reason why a node's cluster state is `ok` or `fail`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Coverage {
     /// A majority of masters is reachable and the slot coverage requirement is met.
@@ -299,9 +300,9 @@ pub enum Coverage {
         /// The total number of masters with slots.
         masters: u32,
     },
-    /// No majority of masters is reachable.
+    /// The node cannot reach a majority of masters.
     Minority { reachable: u32, masters: u32 },
-    /// This many slots are unassigned.
+    /// Some slots are unassigned. The value is their count.
     Unassigned(u16),
     /// The given node owns slots and is marked as FAIL.
     OwnerFailed(NodeIx),

@@ -1,10 +1,10 @@
 //! Converts frames for hosts that only support [`Effect::Reply`], such as those written against
 //! earlier releases.
 //!
-//! A RESP2 frame converts directly. RESP3 has types that `resp::Reply` lacks, so each such value
-//! becomes an array whose first element is a tag: a status containing the type's wire character and
-//! a newline. A real status never contains a newline, so data cannot be mistaken for a tag.
-//! `Typist` in the root package reverses the conversion.
+//! A RESP2 frame converts directly. RESP3 types that `resp::Reply` lacks are encoded as tagged
+//! arrays. The tag is the first element, and is a status made up of the type's wire character and a
+//! newline. A real status never contains a newline, so data cannot be mistaken for a tag. `Typist`
+//! in the root package reverses the conversion.
 
 use crate::effect::Effect;
 use sim_store::resp;

@@ -1,7 +1,7 @@
 //! A minimal test harness that connects a few nodes without the engine.
 //!
-//! Connections open and packets arrive instantly and in order, unless a test cuts the link. Every
-//! node ticks every 100 ms, offset from the others by a few milliseconds.
+//! Connections are established instantly, and packets arrive instantly and in order unless a test
+//! cuts the link. Each node ticks every 100 ms, and the ticks are staggered by a few milliseconds.
 
 mod wires;
 
@@ -279,7 +279,7 @@ impl Lab {
         peers.filter(|&ix| table.flags(ix).any(Flags::HANDSHAKE)).collect()
     }
 
-    /// Builds a message with the header that `from` would send now.
+    /// Builds a message from node `from`, with a header that reflects its current state.
     pub(crate) fn message(&mut self, from: usize, kind: MessageType) -> Box<Packet> {
         let mut ctx = Ctx { now: self.now, ids: &mut self.ids, out: &mut self.out };
         let node = self.nodes[from].as_mut().expect("the node should be running");
@@ -312,7 +312,7 @@ impl Lab {
         self.settle();
     }
 
-    /// Delivers a packet on the receiver's outbound link, as a reply would arrive.
+    /// Delivers a packet as a reply, on the receiver's outbound link.
     pub(crate) fn deliver_as_reply(&mut self, to: usize, from: usize, packet: &Packet) {
         let peer = self.peer(to, from);
         let end = self.outbound(to, peer, from);
@@ -347,7 +347,8 @@ impl Lab {
         self.act(node, |node, ctx| node.with_bus(ctx, action))
     }
 
-    /// Runs `action` on a node as if inside a command, then delivers the resulting effects.
+    /// Runs `action` on a node the way a command handler would run, then executes the resulting
+    /// effects.
     pub(crate) fn act<T>(
         &mut self,
         node: usize,
@@ -467,7 +468,7 @@ impl Lab {
         self.lines.iter().any(|line| line.node == node && line.text == text)
     }
 
-    /// Returns the number of messages of a type sent from one node to another.
+    /// Counts the messages of the given type sent from `from` to `to`.
     pub(crate) fn count(&self, from: usize, to: usize, kind: MessageType) -> usize {
         let same = |sent: &&LabMessage| (sent.from, sent.to, sent.packet.kind) == (from, to, kind);
         self.sent.iter().filter(same).count()

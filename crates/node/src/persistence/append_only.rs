@@ -102,8 +102,8 @@ mod tests {
         lab
     }
 
-    /// Writes two keys `between` milliseconds apart and simulates a power failure `after`
-    /// milliseconds later. Returns the keys that survive.
+    /// Writes two keys with a gap of `between` ms, waits `after` ms and then cuts the power.
+    /// Returns the surviving keys.
     fn survivors(mut lab: Lab, between: u64, after: u64) -> Vec<String> {
         lab.ask(0, "SET first v");
         lab.run(between);

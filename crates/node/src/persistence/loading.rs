@@ -1,8 +1,8 @@
 //! Loading a dataset, at startup or during a full resync (A.9, §13.3.11).
 //!
-//! Loading blocks the process, except that pending events are served after each part of the file.
-//! The node then answers commands such as `INFO`, rejects the rest with `-LOADING` (§9.0.2) and
-//! reads from the bus. Neither the cron nor `beforeSleep` runs (§0.2, 15.37).
+//! Loading blocks the process, but pending events are handled after each part of the file. At those
+//! points the node reads from the bus, answers commands such as `INFO` and rejects other commands
+//! with `-LOADING` (§9.0.2). Neither the cron nor `beforeSleep` runs (§0.2, 15.37).
 //!
 //! The data comes from a file or, with `repl-diskless-load`, directly from the master's connection.
 //! A diskless load can be cut short, in which case `swapdb` restores the previous keys.
@@ -110,8 +110,8 @@ impl Loading {
         )
     }
 
-    /// Returns the keys that the append-only file contains during the load. These are the keys from
-    /// before the load started.
+    /// Returns the keys that are in the append-only file while the load is in progress. The file
+    /// does not change until the load completes.
     pub(crate) fn keys_on_disk(&self) -> &Keyspace {
         match self.purpose {
             LoadPurpose::Start => &self.dump.keys,
@@ -129,8 +129,8 @@ impl Loading {
     }
 }
 
-/// Returns the artificial delay for processing `keys` keys at `delay` microseconds per key. A
-/// negative value of `-n` means one microsecond for every `n` keys.
+/// Returns the artificial delay for processing `keys` keys at `delay` microseconds per key. A delay
+/// of `-n` means one microsecond per `n` keys.
 pub(crate) fn key_delay(keys: usize, delay: i64) -> Span {
     let keys = keys as u64;
     match u64::try_from(delay) {
@@ -160,8 +160,8 @@ impl Node {
         self.begin_loading(ctx, dump, LoadSource::File, LoadPurpose::Start);
     }
 
-    /// Starts replacing the keys with the master's dataset (A.9). `arrived` is the number of parts
-    /// received so far in a diskless load, or `None` to load from a file.
+    /// Starts loading the master's dataset in place of the current keys (A.9). For a diskless load,
+    /// `arrived` is the number of parts received so far. Pass `None` to load from a file.
     pub(crate) fn load_for_master(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -249,7 +249,7 @@ impl Node {
         self.finish_loading(ctx, takes);
     }
 
-    /// Resumes the load after pending events have been served.
+    /// Resumes loading after pending events have been processed.
     pub(crate) fn load_step(&mut self, ctx: &mut Ctx<'_>) {
         self.process.cached_time = ctx.now.millis();
         self.send_loading_keepalive(ctx);
@@ -327,7 +327,7 @@ impl Node {
         true
     }
 
-    /// Records that this node has closed the connection that it is loading from.
+    /// Stops a diskless load from waiting for more data after this node closes `link`.
     pub(crate) fn stop_reading_from(&mut self, link: LinkId) {
         if let Some(loading) = self.loading.as_mut().filter(|loading| loading.is_from(link))
             && let LoadSource::Connection { cut, .. } = &mut loading.source

@@ -1,4 +1,4 @@
-//! Saving the dataset, and working out what survives a restart (Appendix B.1, §12.4, §13.3).
+//! Dataset saves and durability across restarts (Appendix B.1, §12.4, §13.3).
 //!
 //! With `appendonly yes`, every change reaches the append-only file before any client or replica
 //! sees it, so all keys survive a process crash. Otherwise only the last RDB file survives, as
@@ -79,7 +79,7 @@ impl Storage {
         self.saving_since().is_some()
     }
 
-    /// Returns the start time of the child that is writing an RDB to a file or to replicas, if any.
+    /// Returns the start time of the running RDB save or diskless transfer, if any.
     pub(crate) fn saving_since(&self) -> Option<i64> {
         self.running(ChildTask::Save).or(self.running(ChildTask::Stream))
     }
@@ -211,7 +211,7 @@ impl Node {
         self.keys.clear()
     }
 
-    /// Marks every existing watched key as modified, before all keys are deleted.
+    /// Marks all watched keys that exist as modified. Called before the dataset is flushed.
     pub(crate) fn touch_watched_keys(&mut self) {
         for key in self.clients.watched_keys() {
             if self.keys.get(&key).is_some() {
@@ -293,8 +293,8 @@ impl Node {
         }
         if !self.server.active_expire
             || (expiring == 0 && self.server.stats.stale == 0 && self.server.storage.mean_ttl == 0)
-            // Check the role in the cluster, because a replica that has just started does not have
-            // a master configured yet.
+            // Use the cluster role, because a replica that has just started does not have a master
+            // configured yet.
             || !self.is_master()
             || self.clients.is_paused(now)
         {
@@ -371,14 +371,14 @@ impl Node {
         }
     }
 
-    /// Shuts down in response to SIGTERM, from the next `serverCron` (Appendix B.1).
+    /// Shuts down after SIGTERM. Called from the next `serverCron` run (Appendix B.1).
     pub(crate) fn terminate(&mut self, ctx: &mut Ctx<'_>) {
         self.prepare_for_shutdown(ctx, ShutdownSave::Configured);
         ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
     }
 
-    /// Returns the keys that remain on disk after this process terminates in the way that `death`
-    /// describes.
+    /// Returns the keys left on disk after the process terminates. The result depends on how it
+    /// terminated.
     #[must_use]
     pub fn surviving_keys(self, death: Death) -> Option<Keyspace> {
         if self.process.disk.keys.is_some() {
@@ -409,7 +409,7 @@ impl Node {
         self.server.storage.file.map(|file| Arc::unwrap_or_clone(file).keys)
     }
 
-    /// Returns the keys that a backup of this node's files would contain now.
+    /// Returns the keys that are currently on disk, as a backup would capture them.
     #[must_use]
     pub fn keys_on_disk(&self) -> Option<Keyspace> {
         let storage = &self.server.storage;
@@ -428,8 +428,8 @@ impl Node {
         }
     }
 
-    /// Returns the replication ID that the append-only file belongs to. Once the file has been
-    /// loaded, this is the node's current replication ID.
+    /// Returns the replication ID associated with the append-only file. After loading, this is the
+    /// node's current replication ID.
     fn written_in(&self) -> Option<ReplicationId> {
         let at_start = self.loading.as_ref().filter(|loading| loading.is_at_start());
         match at_start {

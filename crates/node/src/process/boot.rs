@@ -1,7 +1,8 @@
 //! Process startup and its log lines (§13.3).
 //!
-//! Each stage does its work immediately and then waits as long as a real server would take. The
-//! total is a few milliseconds, most of which is the fsync of the first `nodes.conf`.
+//! Each stage does its work immediately and then waits for as long as the stage would take on a
+//! real server. Startup takes a few milliseconds in total, mostly for the initial fsync of
+//! `nodes.conf`.
 
 use crate::Node;
 use crate::bus::Bus;
@@ -212,7 +213,8 @@ impl Node {
         }
     }
 
-    /// Logs the configuration and host warnings that come first in the log since Redis 7.2.
+    /// Logs the configuration and host warnings. Since Redis 7.2, these appear at the top of the
+    /// log.
     fn log_early_warnings(&self, ctx: &mut Ctx<'_>) {
         let release = self.config.version.release();
         if self.in_cluster_mode() && !CLUSTER_HAS_DATABASES.is_in(release) {
@@ -247,8 +249,8 @@ impl Node {
         self.process.host.open_files = Some(wanted);
     }
 
-    /// Loads or creates the cluster configuration (§12.3). Returns the duration range of the next
-    /// stage.
+    /// Loads or creates the cluster configuration (§12.3). Returns the minimum and maximum duration
+    /// of the next stage.
     fn read_nodes_conf(&mut self, ctx: &mut Ctx<'_>) -> Result<(Span, Span), Fatal> {
         let now = ctx.now.millis();
         let text = self.process.disk.nodes_conf.take().filter(|text| !text.is_empty());

@@ -1,4 +1,5 @@
-//! Calls into the cluster bus and applies its decisions to replication, clients, keys and slot migrations.
+//! Drives the cluster bus and applies its decisions to replication, clients, keys and slot
+//! migrations.
 
 use crate::Node;
 use crate::bus::{Bus, BusCtx, BusStep, Decision, Publication};
@@ -41,8 +42,8 @@ impl Node {
 
     /// Runs the work that the bus has deferred (§0.4).
     ///
-    /// Queuing a message wakes up the event loop. If any messages are queued, newly deferred work
-    /// therefore runs immediately. If not, the new work is left until the next input.
+    /// Queuing a message wakes the event loop, so newly deferred work runs immediately if any
+    /// messages are queued. Otherwise it waits for the next input.
     #[inline(always)]
     pub(crate) fn before_sleep(&mut self, ctx: &mut Ctx<'_>) {
         if self.bus.has_deferred_work() {

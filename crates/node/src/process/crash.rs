@@ -25,15 +25,15 @@ impl Node {
         }
         self.report_fault(ctx, &fault);
         if self.process.stage == BootStage::ReadingNodesConf {
-            // The crash report lists the clients next, which causes a second crash at this early
-            // stage of startup.
+            // The crash report goes on to list the clients. This early in startup, that causes a
+            // second crash.
             self.report_fault(ctx, &Bug::Segfault(0x48));
         }
         self.process.stage = BootStage::Ended;
         ctx.out.effects.push(Effect::Exit(Exit::Crash));
     }
 
-    /// Crashes the process in the same way as Redis does when an allocation fails.
+    /// Crashes the process as Redis does when an allocation fails.
     pub(crate) fn die_out_of_memory(&mut self, ctx: &mut Ctx<'_>, bytes: u64) {
         warning!(self, ctx, "Out Of Memory allocating {bytes} bytes!");
         let text = format!("Redis aborting for OUT OF MEMORY. Allocating {bytes} bytes!");

@@ -1,8 +1,8 @@
 //! Fast paths for cron runs that have nothing to do, or only need to check peers.
 //!
 //! An idle server runs its cron ten times a second, and most runs only increment a counter. After a
-//! full run, the node records the conditions that the next runs depend on. As long as those hold,
-//! the runs cost almost nothing.
+//! full run, the node records the conditions under which it will stay idle. While those hold, later
+//! runs cost almost nothing.
 
 use crate::Node;
 use crate::bus::Bus;
@@ -17,21 +17,21 @@ use sim_store::time::Millis;
 /// The conditions under which upcoming cron runs can take a fast path.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct IdleCron {
-    /// The number of the next `serverCron` run in which a periodic task is due.
+    /// The next `serverCron` iteration that has a periodic task due.
     until: u64,
     /// The table's topology counter at the last full run.
     topology: u64,
-    /// How long after its last pong a peer is due for another ping.
+    /// The time from a peer's last pong until the next ping is due.
     ping_interval: Millis,
     /// The time of the next save point, assuming no further changes.
     saves_at: Millis,
-    /// True if an input may have changed the keys or the blocked clients, in which case both have
-    /// to be checked again.
+    /// True if the keys and blocked clients must be rechecked because an input may have changed
+    /// them.
     needs_recheck: bool,
 }
 
 /// The number of cron runs per second. The replication cron, the random ping and the statistics log
-/// each run at most once in this period.
+/// each run at most once a second.
 const PERIOD: u64 = REPLICATION_CRON_PERIOD.as_millis() / CLUSTER_CRON_PERIOD.as_millis();
 
 /// Returns the number of cron runs between run `number` and the next multiple of `PERIOD`.
@@ -60,7 +60,7 @@ impl Node {
         is_quiet
     }
 
-    /// Returns true if the only work due in this cron run is checking the peers.
+    /// Returns true if this cron run only needs to check the peers.
     #[inline]
     fn only_peers_are_due(&mut self, now: Millis) -> bool {
         let (quiet, bus) = (self.process.quiet, &self.bus);
@@ -136,8 +136,8 @@ impl Node {
         }
     }
 
-    /// Checks whether the fast path still applies after inputs that may have changed the keys or
-    /// the blocked clients, but nothing else.
+    /// Checks whether the fast path still applies after a change to the keys or the blocked
+    /// clients.
     fn recheck_idle_cron(&mut self) {
         let is_idle = self.is_idle();
         let saves_at = self.next_save();
@@ -160,8 +160,8 @@ impl Node {
     }
 }
 
-/// Returns true for a few common commands that only read or write one key and never set a TTL. The
-/// list does not need to be complete.
+/// Returns true for a few common single-key commands that never set a TTL. The list does not need
+/// to be complete.
 fn is_simple_key_command(args: &Args) -> bool {
     matches!(args.first().map(Vec::as_slice), Some(b"INCR" | b"GET" | b"RPUSH" | b"LLEN"))
 }

@@ -49,9 +49,8 @@ impl Config {
             })
     }
 
-    /// Returns the `bind` addresses that do not belong to the host, whose own address is `machine`.
-    /// Each address is paired with a flag that is true if the address is optional (prefixed with
-    /// `-`).
+    /// Returns the `bind` addresses that are not local to the host at `machine`. Each comes with a
+    /// flag that is true if the address is optional (prefixed with `-`).
     pub(crate) fn foreign_addresses(&self, machine: IpAddr) -> Vec<(IpAddr, bool)> {
         let bind = self.get("bind").unwrap_or_default();
         let foreign = bind.split_whitespace().filter_map(|word| {

@@ -16,7 +16,7 @@ const SMALL_BUFFER: u64 = 64 << 10;
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct MemoryShare {
     bytes: u64,
-    /// True if no allocation has been recorded since this node's memory use was last counted.
+    /// True if nothing has been allocated since the last exact count.
     is_exact: bool,
 }
 

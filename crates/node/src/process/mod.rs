@@ -1,4 +1,4 @@
-//! The server process around the protocol: startup, listening, cached clocks and crashes.
+//! The lifecycle of a server process: startup, listening, cached clocks and crashes.
 
 mod boot;
 mod bus_driver;
@@ -58,12 +58,11 @@ pub struct Disk {
 /// Host properties that show up in the startup log (§13.3).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
-    /// The open file limit, if it is low enough that the server raises it at startup.
+    /// The open file limit. Only set if the server has to raise it at startup.
     pub open_files: Option<u32>,
     /// The value of `/proc/sys/net/core/somaxconn`.
     pub somaxconn: u32,
-    /// The lowest PID. PIDs are chosen at random from a range of 30,000 values that starts at this
-    /// one.
+    /// The lowest PID. PIDs are chosen at random from `first_pid..first_pid + 30_000`.
     pub first_pid: u32,
     /// True if `vm.overcommit_memory` is 0, which makes Redis log a warning.
     pub overcommit_warning: bool,
@@ -117,7 +116,7 @@ pub struct Process {
     pub forks: u32,
     /// True after SIGTERM. The next cron run shuts the process down (Appendix B.1).
     pub terminating: bool,
-    /// True if the ports were opened early, during the load at startup.
+    /// True if the ports were opened early, while the dataset was loading at startup.
     pub listens: bool,
     /// The random stream that determines how long operations take.
     pub loop_draws: Stream,

@@ -23,7 +23,7 @@ pub struct Server {
     pub active_expire: bool,
     /// The pending `SHUTDOWN FAILOVER`, if any.
     pub(crate) failover_shutdown: Option<FailoverShutdown>,
-    /// The random stream for commands with random results.
+    /// The RNG for commands such as `RANDOMKEY`.
     pub draws: Stream,
 }
 

@@ -1,5 +1,5 @@
-//! `SHUTDOWN FAILOVER`, in which a master hands over to a synced replica before it exits (since
-//! Valkey 9.0).
+//! `SHUTDOWN FAILOVER` (Valkey 9.0 and later). The master hands over to a synced replica before it
+//! exits.
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, Exit};

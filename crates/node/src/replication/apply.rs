@@ -31,7 +31,7 @@ impl Node {
         }
     }
 
-    /// Logs a lost link as a client disconnection, if Redis would treat the link as a client.
+    /// Logs a client disconnection for a lost link, if Redis counts that link as a client.
     fn log_link_loss(&self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
         let replication = &self.replication;
         let is_client = match link.is_opener() {
@@ -60,8 +60,8 @@ impl Node {
         }
     }
 
-    /// Counts a command from the master or a replica and refreshes the cached clock, as for any
-    /// other command (§0.3.2).
+    /// Updates the command statistics and the cached clock for a command received on a replication
+    /// link (§0.3.2).
     pub(super) fn count_command(&mut self, ctx: &Ctx<'_>, spec: &Spec, failed: bool) {
         self.process.cached_time = ctx.now.millis();
         self.server.stats.count_call(spec, failed);

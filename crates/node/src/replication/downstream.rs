@@ -72,7 +72,7 @@ pub enum ReplicaStage {
     Saving(Position),
     /// Receiving a part of the RDB. The value is the transfer number.
     SendBulk(u32),
-    /// A diskless transfer is complete, and the stream starts after the replica's first ACK.
+    /// The diskless transfer is complete. Streaming will start after the replica's first ACK.
     Streamed,
     /// Receiving the replication stream.
     Online,
@@ -154,7 +154,7 @@ impl Replication {
 }
 
 impl Node {
-    /// Removes a connected or prospective replica whose link has closed (A.10).
+    /// Removes a connected or pending replica after its link has closed (A.10).
     pub(crate) fn replica_gone(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         self.replication.callers.remove(&link);
         if let Some(at) = self.replication.replicas.iter().position(|other| other.link == link) {
@@ -186,7 +186,7 @@ impl Node {
         self.replica_gone(ctx, link);
     }
 
-    /// Executes a command from a connected or prospective replica.
+    /// Executes a command from a connected or pending replica.
     pub(super) fn answer_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: ReplMessage) {
         let expects_reply = matches!(message, ReplMessage::Ping | ReplMessage::Psync(_));
         let loading = expects_reply && self.is_loading();

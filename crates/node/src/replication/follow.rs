@@ -29,7 +29,7 @@ pub(crate) struct StreamBuffer {
 struct ReceivedCommand {
     command: StreamCommand,
     spec: Option<&'static Spec>,
-    /// True if the command already counts towards the replication offset.
+    /// True if the command has already been added to the replication offset.
     counted: bool,
 }
 

@@ -36,9 +36,8 @@ impl Node {
         }
     }
 
-    /// Offers a separate RDB channel to the newest replica. Only the log lines of the second
-    /// connection are modelled. The RDB itself is sent on the main link, before the replication
-    /// stream.
+    /// Offers a separate RDB channel to the newest replica. The second connection appears only in
+    /// the log. The RDB is actually sent on the main link, before the replication stream.
     fn offer_rdb_channel(&mut self, ctx: &mut Ctx<'_>) {
         let Some(replica) = self.replication.replicas.last() else { return };
         if !self.config.version.release().has_rdb_channel()
@@ -78,8 +77,7 @@ impl Node {
         );
     }
 
-    /// Attaches the newest replica to a running save that was started for another replica, if there
-    /// is one.
+    /// Attaches the newest replica to another replica's running save, if there is one.
     fn attach_to_save(&mut self, ctx: &mut Ctx<'_>) {
         // A `SYNC` client can only share a save with other `SYNC` clients.
         let is_client = self.replication.replicas.last().is_some_and(|newest| newest.is_client);
@@ -168,7 +166,7 @@ impl Node {
         replica.send(ctx, ReplMessage::FullResync(position));
     }
 
-    /// Disconnects the replicas that were waiting for a killed child, so that they retry.
+    /// Disconnects the replicas that were waiting on a save that was killed, so that they retry.
     pub(crate) fn drop_replicas_without_dump(&mut self, ctx: &mut Ctx<'_>) {
         let waiting = |replica: &&Replica| matches!(replica.stage, ReplicaStage::Saving(_));
         let replicas = self.replication.replicas.iter().filter(waiting);

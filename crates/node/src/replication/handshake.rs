@@ -40,9 +40,8 @@ impl Config {
 }
 
 impl Node {
-    /// Handles a connection that was lost during the handshake. Redis 6.2 treats the read error as
-    /// if it were the reply, and continues the handshake until it reaches a step at which an error
-    /// is fatal.
+    /// Handles a connection loss during the handshake. Redis 6.2 treats the read error as a reply
+    /// and carries on, so the handshake only fails at the next step that cannot tolerate an error.
     pub(super) fn handshake_cut(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -79,8 +78,8 @@ impl Node {
         }
     }
 
-    /// Handles a connection lost during the handshake in Redis 7.0 and later, which detect the
-    /// missing reply and retry a second later.
+    /// Handles a connection loss during the handshake in Redis 7.0 and later. These versions detect
+    /// the missing reply and retry a second later.
     fn answer_missing(&mut self, ctx: &mut Ctx<'_>, awaits: HandshakeStep, loss: LinkLoss) {
         let why = if loss == LinkLoss::Closed { "Success" } else { loss_text(loss) };
         warning!(self, ctx, "Failed to read response from the server: {why}");
@@ -118,9 +117,8 @@ impl Node {
         }
     }
 
-    /// Handles a read error while waiting for the reply to PSYNC. `writes_left` is the number of
-    /// writes that the kernel will still accept on the closed connection, which is zero after a
-    /// reset.
+    /// Handles a read error while waiting for the PSYNC reply. `writes_left` is the number of
+    /// further writes that will succeed on the closed connection. After a reset, none will.
     fn psync_cut(&mut self, ctx: &mut Ctx<'_>, loss: LinkLoss, writes_left: u32) {
         let why = loss_text(loss);
         warning!(self, ctx, "Unexpected reply to PSYNC from master: -Reading from master: {why}");

@@ -1,15 +1,15 @@
 //! The replication history: replication IDs, offset and backlog (A.3, A.8).
 //!
 //! A promoted replica switches to a new replication ID and keeps the old one as its secondary ID.
-//! Replicas of the old master can then resync partially, as long as their offset does not go past
-//! the failover.
+//! Replicas of the old master can then do a partial resync, provided that they are not ahead of the
+//! offset at promotion.
 
 use crate::replication::backlog::Backlog;
 use crate::wire::replication::{Position, StreamCommand};
 use sim_store::keys::position::ReplicationId;
 use sim_store::rng::Stream;
 
-/// The replication stream that a server produces or replicates.
+/// A server's replication IDs, offset and backlog.
 #[derive(Debug, Clone)]
 pub struct History {
     /// The current replication ID (`master_replid`).
@@ -32,7 +32,7 @@ pub enum FullResyncReason {
     Asked,
     /// The replica's replication ID matches neither the current nor the secondary ID.
     Mismatch,
-    /// The replica has the secondary ID, but its offset is past the point at which that ID ended.
+    /// The replica's ID matches the secondary ID, but its offset is too high.
     BeyondFormer {
         /// The value of `second_repl_offset`.
         limit: u64,
@@ -156,7 +156,7 @@ mod tests {
         Seed(1).stream(Purpose::Replication, 0, 0)
     }
 
-    /// Returns a history that contains ten PINGs, of which the last three are still in the backlog.
+    /// Returns a history of ten PINGs, with only the last three still in the backlog.
     fn history() -> History {
         let mut history = History::new(&mut rng());
         history.ensure_backlog(3 * 14);

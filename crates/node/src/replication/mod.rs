@@ -1,9 +1,9 @@
 //! Master-replica replication, corresponding to `replication.c` (Appendix A).
 //!
 //! Replication runs over ordinary connections to the master's client port, separately from the
-//! cluster bus. The bus decides which master to replicate (`follow`, `unfollow`). In return it
-//! reads the replication offset, which ranks replicas (§8.3), and the age of the data (§8.2.2).
-//! This module knows nothing about slots, epochs or votes.
+//! cluster bus. The bus decides which master to replicate (`follow`, `unfollow`). It also reads the
+//! replication offset to rank replicas (§8.3), and checks the age of the data (§8.2.2). This module
+//! knows nothing about slots, epochs or votes.
 //!
 //! - Replica side: [`upstream`] manages the link to the master, with `handshake` for the PSYNC
 //!   handshake, `transfer` for receiving the RDB and `follow` for applying the stream.
@@ -64,13 +64,13 @@ pub struct Replication {
     pub master_client: Registration,
     /// True if the dataset was synced from this node's shard at some point.
     has_synced: bool,
-    /// True if the replication offset dates from a previous master (`old-offsets-do-not-count`).
+    /// True if the replication offset came from a previous master (`old-offsets-do-not-count`).
     has_old_offset: bool,
-    /// The position at which the link to the master was lost, kept for a partial resync.
+    /// The replication position when the master link was lost. It is kept for a partial resync.
     pub cached_master: Option<Position>,
     /// The replication IDs, offset and backlog.
     pub history: History,
-    /// Connections from prospective replicas that have not sent PSYNC yet.
+    /// Connections from replicas that have not sent PSYNC yet.
     pub callers: BTreeMap<LinkId, PendingReplica>,
     /// The connected replicas, in the order in which they requested a sync.
     pub replicas: Vec<Replica>,
@@ -78,8 +78,8 @@ pub struct Replication {
     transfers: u32,
     /// The diskless sync in progress, if any.
     streaming: Option<Streaming>,
-    /// The Unix time, in seconds, at which the link to the master was lost. The value is 0 if the
-    /// link was never up, so the data appears to be decades old (§8.2.2, 15.14).
+    /// The Unix time, in seconds, at which the link to the master was lost. It is 0 if the link was
+    /// never up, which makes the data look decades old (§8.2.2, 15.14).
     pub down_since: i64,
     /// The Unix time, in seconds, at which the last replica disconnected.
     pub alone_since: i64,
@@ -146,8 +146,8 @@ impl Replication {
             last_contact: self.last_contact(),
             offset: self.history.offset,
             processed_offset,
-            // The processed offset may belong to a previous master's history. Released server
-            // versions use it to rank the replica anyway.
+            // The processed offset may come from a previous master. Actual server releases still
+            // use it to rank the replica.
             rank_offset: if self.has_old_offset { 0 } else { processed_offset },
         }
     }
@@ -157,8 +157,8 @@ impl Replication {
         self.has_synced = has_synced;
     }
 
-    /// Records whether the replication offset dates from a previous master. Such an offset is
-    /// ignored in elections.
+    /// Sets whether the replication offset is stale, meaning that it came from a previous master.
+    /// Elections ignore a stale offset.
     pub(crate) fn set_offset_stale(&mut self, is_stale: bool) {
         self.has_old_offset = is_stale;
     }

@@ -1,5 +1,5 @@
-//! Connections from prospective replicas. Until PSYNC, their messages are ordinary commands and are
-//! subject to client pauses (§8.5.3).
+//! Connections from replicas that have not sent PSYNC yet. Their messages are ordinary commands and
+//! are subject to client pauses (§8.5.3).
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ use crate::effect::{Ctx, LinkEnd, LinkId};
 use crate::replication::Replication;
 use crate::wire::replication::ReplMessage;
 
-/// A connection from a prospective replica that has not sent PSYNC yet.
+/// A connection from a replica that has not sent PSYNC yet.
 #[derive(Debug, Clone)]
 pub struct PendingReplica {
     pub ip: IpAddr,
@@ -42,14 +42,14 @@ impl PendingReplica {
 }
 
 impl Replication {
-    /// Registers a new connection from a prospective replica.
+    /// Registers a new connection from a replica that has not sent PSYNC yet.
     pub(crate) fn add_pending_replica(&mut self, end: LinkEnd, registration: Registration) {
         self.callers.insert(end.id, PendingReplica::new(end.remote_ip, registration));
     }
 }
 
 impl Node {
-    /// Handles a message from a connected or prospective replica.
+    /// Handles a message from a connected or pending replica.
     pub(crate) fn replica_message(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -67,7 +67,8 @@ impl Node {
         }
     }
 
-    /// Processes a prospective replica's queued messages until one is blocked by a pause.
+    /// Processes a pending replica's queued messages, stopping at the first one that is blocked by
+    /// a pause.
     pub(super) fn process_pending_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         while let Some(caller) = self.replication.callers.get_mut(&link)
             && let Some(message) = caller.held_back.pop_front()

@@ -14,8 +14,8 @@ use sim_store::keys::dump::Dump;
 use sim_store::rules::Rule;
 
 impl Node {
-    /// Adds a replica that is already in sync, connected on the given link. Returns the RDB that
-    /// the replica would have received, or `None` if this node is still loading.
+    /// Adds an already synced replica on the given link. Returns the RDB that the replica would
+    /// have received, or `None` if this node is still loading.
     pub fn settle_replica(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -49,7 +49,7 @@ impl Node {
         Some(dump)
     }
 
-    /// Makes this node an already synced replica on `link`, with `dump` as its dataset.
+    /// Sets this node up as a fully synced replica on `link`, with `dump` as its dataset.
     pub fn settle_upstream(&mut self, ctx: &mut Ctx<'_>, link: LinkId, dump: &Arc<Dump>) {
         let (Some(master), Some(position)) = (self.bus.my_master(), dump.keys.position) else {
             return;

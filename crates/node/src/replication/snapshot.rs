@@ -1,5 +1,6 @@
-//! `SYNC` from an ordinary client, as sent by `redis-cli --cluster backup`. The client receives an
-//! RDB file and counts as a replica until it disconnects, but never has to acknowledge an offset.
+//! Handles `SYNC` from an ordinary client, such as `redis-cli --cluster backup`. The client
+//! receives an RDB file and counts as a replica until it disconnects. It never has to acknowledge
+//! an offset.
 
 use std::net::{IpAddr, Ipv4Addr};
 

@@ -1,8 +1,8 @@
 //! The master's side of a diskless full resync (`repl-diskless-sync`), in which the RDB is
 //! forwarded to the replicas while a child writes it (A.9).
 //!
-//! The length is not known in advance, so the RDB ends with an EOF mark. The master sends nothing
-//! after the mark until the replica confirms with an ACK that it has reached the end of the RDB.
+//! The length is not known in advance, so the RDB ends with an EOF mark. After the mark, the master
+//! sends nothing until it receives an ACK from the replica.
 
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub(crate) struct Streaming {
 }
 
 impl Node {
-    /// Starts a diskless transfer once the child's startup time `starts_in` has passed.
+    /// Starts a diskless transfer. `starts_in` is the time that the child takes to start.
     pub(crate) fn begin_stream(&mut self, ctx: &mut Ctx<'_>, starts_in: Span) {
         let Some(dump) = self.streamed() else { return };
         let takes = starts_in + self.write_duration(dump.first_block());
@@ -100,8 +100,8 @@ impl Node {
         self.replication.replicas.iter().filter(waits)
     }
 
-    /// Updates the replicas after a diskless sync, so that the replication stream starts when each
-    /// replica sends its first ACK.
+    /// Makes the replicas of a finished diskless sync wait for their first ACK before streaming
+    /// starts.
     pub(crate) fn await_acks_of_streamed(&mut self, ctx: &mut Ctx<'_>) {
         let unix_now = self.unix_now();
         let links: Vec<LinkId> = self.streamed_to().map(|replica| replica.link).collect();

@@ -35,7 +35,8 @@ pub enum Upstream {
         last_io: i64,
         /// The replication position that the RDB corresponds to.
         goal: Position,
-        /// The size of the RDB once it is known, or 0 if it ends with an EOF mark.
+        /// The size of the RDB, or `None` until the header arrives. The size is 0 for a transfer
+        /// that ends with an EOF mark.
         size: Option<u64>,
         /// The number of bytes received so far.
         read: u64,
@@ -148,8 +149,8 @@ impl Node {
         // Clear the master's address before dropping the old link. This prevents a reconnect. It
         // also makes the log lines use the master role character, as in Redis (§13.1).
         let was_master = self.replication.master.take().is_none();
-        // Cache the position of an established link, so that the new master can be asked for a
-        // partial resync.
+        // If the link is up, cache its position so that we can try a partial resync with the new
+        // master.
         if self.replication.upstream.is_connected() {
             self.close_upstream(ctx);
             self.cache_master(ctx, keeps_history);

@@ -58,8 +58,7 @@ impl Node {
     }
 
     /// Validates a migration of `slots` and returns their owner. The slots must not overlap the
-    /// current import, unless `is_planned` is true, which means that the current import itself is
-    /// being revalidated.
+    /// current import. Set `is_planned` to skip that check when revalidating the current import.
     pub(super) fn migration_source(
         &self,
         slots: &SlotSet,
@@ -365,8 +364,8 @@ impl Node {
         self.fail_migration(ctx, &why);
     }
 
-    /// Retries a failed import, acknowledges the applied offset, and fails the import if the source
-    /// has stopped responding.
+    /// Runs the periodic import tasks: retrying after a failure, acknowledging the applied offset
+    /// and timing out an unresponsive source.
     pub(super) fn import_cron(&mut self, ctx: &mut Ctx<'_>) {
         let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
         let Some(task) = &mut self.slot_migration.task else { return };

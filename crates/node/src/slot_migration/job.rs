@@ -93,7 +93,7 @@ pub(crate) struct SlotJob {
     pub(super) message: String,
     /// The time at which the source's write pause for this job ends.
     pub(super) pause_end: Option<Millis>,
-    /// Writes buffered until the snapshot has been sent.
+    /// Writes that are held back until the snapshot has been sent.
     pub(super) held_back: Vec<Write>,
 }
 
@@ -173,7 +173,7 @@ impl Node {
         Reply::Array(self.slot_migration.jobs.iter().map(|job| job.reply(ctx)).collect())
     }
 
-    /// Logs the description of the job at index `at`, between the texts `before` and `after`.
+    /// Logs the description of job `at`, with `before` as a prefix and `after` as a suffix.
     pub(super) fn log_job(
         &self,
         ctx: &mut Ctx<'_>,

@@ -91,7 +91,7 @@ impl Node {
         }
     }
 
-    /// Checks running jobs against slot ownership changes, and cleans up failed imports.
+    /// Rechecks running jobs if slot ownership has changed, and cleans up failed imports.
     pub(super) fn jobs_step(&mut self, ctx: &mut Ctx<'_>) {
         let owners = (self.bus.slots.changes(), self.bus.is_master());
         let have_changed = std::mem::replace(&mut self.slot_migration.owners, owners) != owners;
@@ -111,7 +111,7 @@ impl Node {
         }
     }
 
-    /// Fails a job whose slots are no longer all owned by the source.
+    /// Fails a job if the source no longer owns all of its slots.
     fn check_owner(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         let job = &self.slot_migration.jobs[at];
         let Some((source, _)) = job.ends else { return };
@@ -163,8 +163,8 @@ impl Node {
         true
     }
 
-    /// Deletes the keys of a slot that a Valkey job has exported. In Redis, the keys are trimmed
-    /// later instead, after writes have resumed.
+    /// Deletes the keys of a slot that a Valkey job has exported. Redis instead trims them later,
+    /// after writes have resumed.
     pub(crate) fn drop_migrated_keys(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
         if MIGRATES_WITH_JOBS.is_in(self.config.version.release()) {
             self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));

@@ -132,7 +132,7 @@ impl Node {
         self.set_job_state(ctx, at, JobState::FailoverPaused);
     }
 
-    /// Grants the target's request for the slots, unless the pause has already expired.
+    /// Lets the target take over the slots, unless the write pause has expired.
     fn grant_slots(&mut self, ctx: &mut Ctx<'_>, at: usize, link: LinkId) {
         let now = ctx.now.millis();
         let job = &mut self.slot_migration.jobs[at];
@@ -163,8 +163,8 @@ impl Node {
         }
     }
 
-    /// Handles a refused or lost connection to the target. If the slots have already been granted
-    /// to the target, the outcome of the job depends only on which node ends up owning them.
+    /// Handles a refused or lost connection to the target. Once the slots have been granted, this
+    /// no longer fails the job. The outcome then depends on which node ends up owning them.
     pub(super) fn target_lost(&mut self, ctx: &mut Ctx<'_>, at: usize, loss: LinkLoss) {
         let job = &mut self.slot_migration.jobs[at];
         job.link = None;

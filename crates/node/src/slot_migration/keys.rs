@@ -1,5 +1,5 @@
-//! The snapshot transfer of an atomic slot migration. A child of the source sends the keys as
-//! commands, which the destination executes and propagates to its replicas.
+//! Snapshot transfer for atomic slot migration. The source forks a child that sends the keys as
+//! commands. The destination executes them and propagates them to its replicas.
 
 use std::sync::Arc;
 
@@ -98,7 +98,7 @@ impl Node {
         }
     }
 
-    /// Creates the keys of a received batch.
+    /// Imports the keys in a received batch.
     pub(super) fn import_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId, batch: &KeyBatch) {
         for (key, entry) in batch.dump.keys.iter().skip(batch.first).take(batch.count) {
             let slot = Some(Slot::of_key(key));

@@ -37,7 +37,7 @@ use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::rules::Since;
 use sim_store::slot::{Slot, SlotSet};
 
-/// The releases that implement slot migration with Valkey's jobs rather than Redis's tasks.
+/// The releases that use Valkey-style migration jobs instead of Redis-style tasks.
 const MIGRATES_WITH_JOBS: Since = Since::VALKEY;
 
 /// A migration state, identified by its name in `CLUSTER MIGRATION STATUS` or
@@ -51,10 +51,10 @@ impl Milestone {
         self.0
     }
 
-    /// Returns all states of a Redis task, followed by the states that exist only for Valkey jobs.
+    /// Returns all Redis task states, followed by the Valkey-only job states.
     #[must_use]
     pub fn all() -> Vec<Milestone> {
-        // Skip the states that a master's task or job never reports as its main state.
+        // Skip states that are never reported as the main state on a master.
         let has_none = |state: &TaskState| {
             use TaskState::{New, RdbchannelReply, RdbchannelTransfer};
             matches!(state, New | RdbchannelReply | RdbchannelTransfer)
@@ -86,14 +86,14 @@ pub(crate) struct SlotMigrations {
     finished: Vec<SlotTask>,
     /// The snapshot that a child is sending to the destination.
     sending: Option<SnapshotTransfer>,
-    /// Slots whose keys will be deleted as soon as writes are not paused.
+    /// Slots whose keys are waiting to be deleted. Deletion is deferred while writes are paused.
     trims: Vec<SlotSet>,
     /// On a replica, the last reported state of its master's task.
     master_task: Option<MasterTask>,
     /// Valkey's migration jobs, newest first.
     jobs: Vec<SlotJob>,
-    /// The slot map's change counter and whether this node was a master when the jobs were last
-    /// checked. The jobs are checked again when either value changes.
+    /// The slot map's change counter and this node's master flag, as of the last job check. A
+    /// change in either triggers another check.
     owners: (u64, bool),
     /// True if the node has already logged that an operation is delayed by a pause or a trim.
     logged_wait: bool,

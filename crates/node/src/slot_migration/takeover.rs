@@ -1,5 +1,4 @@
-//! The ownership change at the end of a Redis migration task, on both the destination and the
-//! source.
+//! Slot handoff at the end of a Redis migration task, for both the source and the destination.
 
 use crate::Node;
 use crate::bus::{Bus, Todo};

@@ -26,7 +26,7 @@ impl TaskSide {
         }
     }
 
-    /// Returns the word that starts log lines about the task.
+    /// Returns the prefix for the task's log lines.
     pub(super) const fn title(self) -> &'static str {
         match self {
             TaskSide::Destination => "Import",
@@ -95,7 +95,7 @@ named_states! {
     SendStream = "send-stream",
     /// The source has paused writes.
     Handoff = "handoff",
-    /// The source has sent `STREAM-EOF` and is waiting for the new owner's claim.
+    /// The source has sent `STREAM-EOF` and is waiting for the destination to claim the slots.
     StreamEof = "stream-eof",
     /// The destination owns the slots.
     Completed = "completed",
@@ -129,8 +129,8 @@ pub(crate) struct SlotTask {
     pub(super) channel: Option<LinkId>,
     /// The Unix time of the last message from the other side, in seconds.
     pub(super) last_received: i64,
-    /// The total size of the writes that the source has sent, in bytes. `applied` is the size of
-    /// the writes that the destination has executed.
+    /// The number of bytes of writes sent by the source. `applied` counts the bytes executed by the
+    /// destination.
     pub(super) sent: u64,
     pub(super) applied: u64,
     /// Writes that reached the destination before the snapshot was complete.

@@ -1,5 +1,5 @@
-//! Trimming, which deletes the keys of slots owned by another node after a migration succeeds or
-//! fails. Replicas track their master's task so that they can trim after a failover.
+//! Trimming deletes the keys that a completed or failed migration leaves in slots owned by another
+//! node. Replicas track their master's task so that they can trim after a failover.
 
 use crate::Node;
 use crate::effect::Ctx;
@@ -65,7 +65,7 @@ impl Node {
         }
     }
 
-    /// Schedules the deletion of this node's keys in any of `slots` that it does not own.
+    /// Schedules a trim of the slots in `slots` that this node does not own.
     pub(super) fn trim_foreign(&mut self, ctx: &mut Ctx<'_>, slots: &SlotSet) {
         let me = Some(self.bus.myself);
         let is_left = |slot: &Slot| {
@@ -115,7 +115,7 @@ impl Node {
         });
     }
 
-    /// Cleans up after a promotion by failing the old master's unfinished imports and trimming
+    /// Cleans up after a promotion. Marks the old master's unfinished imports as failed and trims
     /// leftover keys.
     pub(crate) fn end_master_task(&mut self, ctx: &mut Ctx<'_>) {
         let why = "A failover occurred during slot import";
@@ -127,7 +127,7 @@ impl Node {
             warning!(self, ctx, "Import task {id} from old master failed: slots={slots}");
         }
         let has_failed = task.end == Some(TaskState::Failed) || imports && task.end.is_none();
-        // Keys are left over if an import failed, or if an export did not fail.
+        // A failed import leaves keys behind, and so does any export that has not failed.
         let leaves_keys = if imports { has_failed } else { !has_failed };
         if leaves_keys {
             self.trim_foreign(ctx, &task.slots);
@@ -146,7 +146,7 @@ pub(super) fn limits(slots: &SlotSet) -> Vec<String> {
     slots.runs().flat_map(|(first, last)| [first.to_string(), last.to_string()]).collect()
 }
 
-/// Parses pairs of first and last slots into a set.
+/// Parses `first last` slot pairs into a set.
 pub(super) fn runs(limits: &[Vec<u8>]) -> SlotSet {
     let slot = |word: &[u8]| Slot::new(u16::try_from(number::parse(word)?).ok()?);
     let mut slots = SlotSet::default();

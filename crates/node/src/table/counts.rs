@@ -1,5 +1,5 @@
-//! Setters that keep the table's derived state up to date. This state consists of the
-//! [`PeerCounts`] and each peer's `HEALTHY` and `ELIGIBLE` bits.
+//! Setters that maintain the table's derived state: the [`PeerCounts`] and each peer's `HEALTHY`
+//! and `ELIGIBLE` bits.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::wire::link::LinkId;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
-/// The number of nodes in each state that the cron has to act on.
+/// Node counts that let the cron check for pending work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PeerCounts {
     /// The number of nodes that need an outbound link (§3.1).
@@ -42,7 +42,7 @@ impl PeerCounts {
 }
 
 impl Table {
-    /// Returns the number of nodes in each state that the cron has to act on.
+    /// Returns the node counts that the cron uses to check for pending work.
     #[must_use]
     #[inline]
     pub fn counts(&self) -> PeerCounts {
@@ -68,15 +68,15 @@ impl Table {
         self.vitals.set_eligible(ix, self.compute_eligible(ix));
     }
 
-    /// Initialises a node's link and last pong time as they would be in a long-running cluster.
+    /// Initialises a node's link and last pong time to their steady-state values.
     pub(crate) fn init_steady_state(&mut self, ix: PeerIx, link: Option<LinkId>, answered: Millis) {
         self.set_link(ix, link);
         self.set_pong_received(ix, answered);
         self.peer_mut(ix).data_received = answered;
     }
 
-    /// Returns the position of the next node that needs an outbound link, searching in iteration
-    /// order from position `from` (§3.1).
+    /// Returns the position of the next node that needs an outbound link, starting the search at
+    /// `from` (§3.1).
     #[must_use]
     #[inline(always)]
     pub fn next_unlinked(&self, from: usize) -> Option<usize> {

@@ -41,7 +41,7 @@ impl Table {
         self.vitals.slow().len() <= 1
     }
 
-    /// Recomputes the lower bound on pong times if the bound is no longer later than `moment`.
+    /// Recomputes the lower bound on pong times if it is at or before `moment`.
     #[inline]
     pub(crate) fn refresh_earliest_pong(&mut self, moment: Millis) {
         if self.all_peers_on_fast_path() && !self.vitals.none_before(whole_seconds(moment)) {

@@ -1,4 +1,4 @@
-//! The per-peer state that gossip and the cron scan, stored in compact parallel arrays.
+//! Compact parallel arrays for the per-peer state that is read during gossip and cron runs.
 //!
 //! In a 1,000-node cluster, every packet describes 100 peers and every node checks all its peers
 //! ten times a second. Simulation speed therefore depends on keeping this state small and scanning
@@ -18,8 +18,8 @@ use crate::table::probabilities::{Probabilities, Probability};
 use crate::wire::flags::Flags;
 use crate::wire::section::{CompactGossip, Gossip, NEVER_SEEN};
 
-/// The granularity of the base time for pong offsets. When an offset no longer fits in a byte, the
-/// base time moves to the second most recent multiple of this value. As a result, nodes with
+/// The granularity of the base time for pong offsets. When an offset overflows a byte, the base is
+/// set to the current time rounded down to this step, minus one step. As a result, nodes with
 /// similar clocks almost always have the same base time.
 const BASE_STEP: u32 = 128;
 
@@ -27,23 +27,22 @@ const BASE_STEP: u32 = 128;
 #[derive(Debug, Clone, Default)]
 pub(super) struct HotState {
     traits: Vec<PeerBits>,
-    /// The time of each peer's last pong, in seconds after `base`. Values up to and including
-    /// [`NEVER_SEEN`] mean that the last pong was before `base` or that the peer has never replied.
+    /// The time of each peer's last pong, in seconds after `base`. A value of [`NEVER_SEEN`] or
+    /// less means that the peer last replied before `base`, or never.
     pong_offsets: Vec<u8>,
     /// The Unix time, in seconds, that pong offsets are relative to.
     base: u32,
     flags: Vec<Flags>,
     /// Pong times from before `base`, in seconds. This is almost always empty.
     old: BTreeMap<PeerIx, u32>,
-    /// The peers on the slow path. If a peer was added only because its last pong was too old, it
-    /// may remain in this list after a more recent pong has arrived.
+    /// The peers on the slow path. A peer that was added because of an old pong time may stay in
+    /// the list after a newer pong arrives.
     slow: Vec<PeerIx>,
     /// Each slow-path peer's position in the slow-path list.
     slow_positions: Vec<u16>,
     /// A lower bound on the pong times of all fast-path peers, in seconds.
     earliest: u32,
-    /// Scratch space for pong offsets that a bulk operation overwrites temporarily and then
-    /// restores.
+    /// Scratch space for saving and restoring pong offsets around a bulk operation.
     saved_offsets: Vec<u8>,
     /// The probability of each fast-path peer being selected in the bulk pass.
     chances: Probabilities,
@@ -117,8 +116,8 @@ impl HotState {
         self.flags[ix.index()]
     }
 
-    /// Sets a peer's flags. `is_initial` is true if they are still the peer's initial flags, which
-    /// is what compact gossip entries assume.
+    /// Sets a peer's flags. `is_initial` is true if they match its initial flags, as required for
+    /// compact gossip entries.
     pub(super) fn set_flags(&mut self, ix: PeerIx, flags: Flags, is_initial: bool) {
         self.flags[ix.index()] = flags;
         self.change(ix, |own| own.set(INITIAL_FLAGS, is_initial));
@@ -259,7 +258,7 @@ impl HotState {
             .map(|&ix| (ix, self.chances.of_bucket_len(self.traits[ix.index()].bucket_len())))
     }
 
-    /// Returns the highest pong offset that corresponds to `second` or earlier.
+    /// Returns the highest pong offset whose time is at or before `second`.
     #[inline]
     pub(super) fn max_offset(&self, second: u32) -> u8 {
         second.saturating_sub(self.base).clamp(u32::from(NEVER_SEEN), 255) as u8
@@ -334,8 +333,8 @@ impl HotState {
         gossip.len()
     }
 
-    /// Merges compact gossip that uses this table's indices. Entries that need the slow path are
-    /// appended to `rest`. Pong times after `limit` are ignored.
+    /// Merges compact gossip entries, which must use the same indices as this table. Entries that
+    /// need the slow path are appended to `rest`. Pong times after `limit` are ignored.
     #[inline]
     pub(super) fn merge_compact(
         &mut self,

@@ -227,8 +227,8 @@ impl Table {
         &self.history(ix).replicas
     }
 
-    /// Returns a counter that is incremented when the membership, a node's flags, a replica list or
-    /// the set of slot-owning nodes changes. It serves as a cache key.
+    /// Returns a change counter for use as a cache key. It is incremented on any change to
+    /// membership, node flags, replica lists or the set of slot owners.
     #[must_use]
     pub fn topology(&self) -> u64 {
         self.topology

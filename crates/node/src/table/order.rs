@@ -2,8 +2,8 @@
 //! (§0.6.1).
 //!
 //! All iteration over nodes uses this order. It also affects sampling, because a node that shares
-//! its bucket is picked less often (§0.6.4). Redis rehashes incrementally and this table rehashes
-//! at once, but the final order is the same.
+//! its bucket is picked less often (§0.6.4). Redis rehashes incrementally, whereas this table does
+//! it in one go, but the final order is the same.
 //!
 //! Insertions and removals touch only the chains. The flat sequence is built lazily, so loading
 //! 1,000 nodes builds it only once.

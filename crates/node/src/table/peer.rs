@@ -43,7 +43,7 @@ pub struct PeerHistory {
     pub ctime: Millis,
     /// The time at which the node was marked as FAIL.
     pub fail_time: Millis,
-    /// The time of the last vote granted to one of this master's replicas.
+    /// The time of the last vote for a replica of this master.
     pub voted_time: Millis,
     /// The time at which this master lost its last working replica (§8.7).
     pub orphaned_time: Millis,
@@ -64,7 +64,7 @@ pub struct FailReport {
 /// Sparse storage for [`PeerHistory`], with entries only for nodes that differ from the default.
 #[derive(Debug, Clone)]
 pub(super) struct Histories {
-    /// The record shared by all nodes without an entry.
+    /// The default for nodes that have no entry.
     default: PeerHistory,
     entries: BTreeMap<PeerIx, PeerHistory>,
 }
@@ -136,7 +136,7 @@ impl PeerHistory {
 }
 
 impl Histories {
-    /// Creates empty storage. Nodes without an entry have `now` as their creation time.
+    /// Creates an empty store. `now` is the default creation time.
     pub(super) fn new(now: Millis) -> Histories {
         Histories { default: PeerHistory::new(now), entries: BTreeMap::new() }
     }
@@ -153,7 +153,7 @@ impl Histories {
         self.entries.get(&ix).unwrap_or(&self.default)
     }
 
-    /// Returns a node's entry for modification, creating it from the default if necessary.
+    /// Returns a mutable reference to a node's entry, inserting the default if there is none.
     pub(super) fn get_mut(&mut self, ix: PeerIx) -> &mut PeerHistory {
         self.entries.entry(ix).or_insert_with(|| self.default.clone())
     }

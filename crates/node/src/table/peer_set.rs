@@ -2,7 +2,7 @@
 
 use crate::table::PeerIx;
 
-/// A set of peers based on generation counters.
+/// A set of peers, implemented with generation counters.
 #[derive(Debug, Clone, Default)]
 pub struct PeerSet {
     /// The generation in which each peer was last inserted.

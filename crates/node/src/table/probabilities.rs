@@ -73,7 +73,8 @@ impl Probabilities {
         let present = traits.iter().filter(|own| own.bucket_len() > 0);
         let buckets: u64 = present.map(|own| WHOLE / u64::from(own.bucket_len())).sum();
         let early = (wanted as u64).saturating_sub(wanted.isqrt() as u64 * 3 / 2);
-        // The cutoff time, measured in expected arrivals per bucket.
+        // Choose the cutoff so that about `early` peers arrive before it. Each non-empty bucket has
+        // an arrival rate of 1.
         let moment = (u128::from(early * WHOLE) * u128::from(ONE) / u128::from(buckets.max(1)))
             .min(u128::from(ONE)) as u64;
         for bucket_len in 1..=BUCKET_MAX {

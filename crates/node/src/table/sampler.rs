@@ -18,8 +18,8 @@ const BLOCK: usize = 64;
 /// The batch size when samples are requested one at a time.
 const FEW: usize = 5;
 
-/// The probability of accepting a sample for each bucket length, scaled to 2^32. A peer with bucket
-/// length 0 is never accepted.
+/// The acceptance probability by bucket length, scaled to 2^32. A peer with bucket length 0 is
+/// never accepted.
 const SHARES: [u64; 1 + BUCKET_MAX as usize] = {
     let mut shares = [0; 1 + BUCKET_MAX as usize];
     let mut bucket_len = 1;
@@ -58,7 +58,8 @@ pub struct Quota {
 /// node uniformly and accepting it with probability `1 / bucket_len` gives the same distribution.
 #[inline]
 pub(super) fn pick(traits: &[PeerBits], chance: u32) -> (usize, bool) {
-    // The integer part of the product selects the node, and the fractional part decides acceptance.
+    // The integer part of the product picks the node, and the fractional part determines whether
+    // the pick is accepted.
     let product = u64::from(chance).wrapping_mul(traits.len() as u64);
     let (picked, fraction) = ((product >> 32) as usize, product & u64::from(u32::MAX));
     (picked, fraction < SHARES[usize::from(traits[picked].bucket_len())])
@@ -71,9 +72,9 @@ impl<'a> Sampler<'a> {
         Sampler { vitals, traits, pulses, burst, drawn: [PeerIx(0); BLOCK], left: 0..0 }
     }
 
-    /// Samples most of the quota in one pass over all peers (see `table::probabilities`).
-    /// Fast-path peers are added to `compact` and the others to `slow`. Nothing is selected if the
-    /// pass would exceed the quota.
+    /// Fills most of the quota in one pass over all peers (see `table::probabilities`). Fast-path
+    /// peers are added to `compact` and the others to `slow`. If the pass would exceed the quota,
+    /// nothing is selected.
     #[inline]
     pub(crate) fn sample_bulk(
         &mut self,
@@ -128,8 +129,7 @@ impl<'a> Sampler<'a> {
         self.draw_of(FEW)
     }
 
-    /// Returns the next sample. If none are left, first generates a new batch of about `block`
-    /// samples.
+    /// Returns the next sample, refilling the batch with about `block` samples if it is empty.
     #[inline]
     fn draw_of(&mut self, block: usize) -> PeerIx {
         loop {
@@ -153,9 +153,9 @@ impl<'a> Sampler<'a> {
         Some(self.draw_of(quota.wanted))
     }
 
-    /// Adds randomly sampled fast-path peers to `compact` until the quota is exhausted. If a
-    /// slow-path peer is sampled, stops and returns that peer. Duplicates are handled without
-    /// branching, to avoid mispredictions in large tables.
+    /// Adds random fast-path peers to `compact` until the quota is used up. Returns early with the
+    /// peer if a slow-path peer is drawn. Duplicate handling is branch-free, to avoid
+    /// mispredictions in large tables.
     ///
     /// # Panics
     /// Panics if the table has never contained a peer.
@@ -215,8 +215,8 @@ fn select_independently(
     (count, newest.max(selected).to_array().into_iter().fold(0, u8::max))
 }
 
-/// Returns the pong offsets of 16 peers, masked to zero for the peers that were not selected. A
-/// peer is selected if its random value is below its probability.
+/// Returns the pong offsets of 16 peers, with unselected peers masked to zero. A peer is selected
+/// if its random value is below its probability.
 #[inline]
 fn select_lanes(thrown: [i16x8; 2], chances: &[Probability; 16], pulses: &[u8; 16]) -> u8x16 {
     let [low, high]: [i16x8; 2] = bytemuck::must_cast(*chances);
@@ -345,8 +345,8 @@ mod tests {
             kinds
         };
         let (early, one_by_one) = (shares(Method::Early), shares(Method::OneByOne));
-        // The tolerance is four standard deviations for the rarest kind of peer, and under 1% for
-        // the most common.
+        // The tolerance is four standard deviations for the rarest kind of peer. For the most
+        // common kind, it is under 1%.
         for (early, one_by_one) in early.into_iter().zip(one_by_one) {
             assert!(u32::abs_diff(early, one_by_one) < 260, "{early} and {one_by_one}");
         }

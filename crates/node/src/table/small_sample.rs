@@ -1,7 +1,7 @@
 //! Gossip sampling for small clusters, using one bit per peer (§4.4).
 //!
-//! Whether a pick is accepted, eligible or a duplicate is random, so branching on it would cause
-//! frequent mispredictions. The only branch in the loop tests whether more peers are needed.
+//! The checks for accepted, eligible and duplicate picks have random outcomes, so branches would
+//! often be mispredicted. The loop only branches on whether more peers are needed.
 
 use crate::table::PeerIx;
 use crate::table::hot_state::HotState;

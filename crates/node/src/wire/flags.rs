@@ -11,7 +11,7 @@ impl Flags {
     pub const NONE: Flags = Flags(0);
     pub const MASTER: Flags = Flags(1);
     pub const REPLICA: Flags = Flags(2);
-    /// The node is unreachable from the local node's point of view.
+    /// The local node cannot reach this node.
     pub const PFAIL: Flags = Flags(4);
     /// A majority of masters agreed that the node is unreachable.
     pub const FAIL: Flags = Flags(8);

@@ -28,7 +28,7 @@ impl LinkId {
         self.side() == 0
     }
 
-    /// Takes one value for each side of the connection and returns them as `(this end, other end)`.
+    /// Reorders an `(opener, acceptor)` pair into `(this end, other end)`.
     #[must_use]
     pub fn own_first<T>(self, opener: T, acceptor: T) -> (T, T) {
         if self.is_opener() { (opener, acceptor) } else { (acceptor, opener) }
@@ -41,7 +41,7 @@ impl LinkId {
     }
 }
 
-/// One end of a connection, with the addresses that its process can see.
+/// One end of a connection, with the addresses as seen from that end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LinkEnd {
     pub id: LinkId,
@@ -61,6 +61,6 @@ pub enum LinkLoss {
     Refused,
     /// The peer closed the connection cleanly.
     Closed,
-    /// The peer went away with unread data, which resets the connection.
+    /// The connection was reset because the peer closed it with data still unread.
     Reset,
 }

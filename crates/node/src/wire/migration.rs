@@ -44,9 +44,9 @@ impl FromStr for MigrationId {
 pub enum SlotMessage {
     /// `AUTH` with the cluster's internal secret, sent by a Redis destination.
     Auth,
-    /// `CONF NODE-ID`, with which a Redis destination identifies itself.
+    /// `CONF NODE-ID`, sent by a Redis destination to identify itself.
     Introduce(NodeIx),
-    /// `SYNC`, with which a Redis destination requests a migration.
+    /// `SYNC`, sent by a Redis destination to request a migration.
     Sync {
         id: MigrationId,
         slots: Arc<SlotSet>,
@@ -54,9 +54,9 @@ pub enum SlotMessage {
         /// identified itself with `CONF NODE-ID`.
         to: NodeIx,
     },
-    /// `RDBCHANNEL`, with which a Redis destination requests the snapshot on this connection.
+    /// `RDBCHANNEL`, sent by a Redis destination to request the snapshot on this connection.
     Channel(MigrationId),
-    /// `ESTABLISH`, with which a Valkey source starts a migration.
+    /// `ESTABLISH`, sent by a Valkey source to start a migration.
     Establish {
         id: MigrationId,
         slots: Arc<SlotSet>,
@@ -71,7 +71,7 @@ pub enum SlotMessage {
     Keys(KeyBatch),
     /// A write to a migrating slot, forwarded by the source.
     Write(Write),
-    /// `ACK`, which reports how many bytes of the write stream a Redis destination has applied.
+    /// `ACK`, sent by a Redis destination to report how many bytes of the stream it has applied.
     Applied(u64),
     /// A subcommand without arguments.
     Signal(SlotSignal),
@@ -95,13 +95,13 @@ pub struct KeyBatch {
 pub enum SlotSignal {
     /// The source has sent the whole snapshot.
     SnapshotEnds,
-    /// A Redis source has paused writes and has sent its final write.
+    /// A Redis source has paused writes and flushed its write stream.
     StreamEnds,
     /// A keepalive from either side of a Valkey migration.
     Alive,
     /// A Valkey target has the snapshot and asks the source to pause writes.
     PausePlease,
-    /// A Valkey source has paused writes and has sent its final write.
+    /// A Valkey source has paused writes and flushed its write stream.
     Paused,
     /// A Valkey target asks to take over the slots.
     MayITake,
@@ -127,8 +127,8 @@ impl SlotSignal {
 
 const ID: usize = 40;
 
-/// Returns the encoded length of a `CLUSTER SYNCSLOTS` command. The command has one argument for
-/// each length in `words`, followed by the ranges in `slots`.
+/// Returns the encoded length of a `CLUSTER SYNCSLOTS` command. `words` holds the lengths of the
+/// arguments that precede the slot ranges.
 fn syncslots(words: &[usize], slots: &SlotSet) -> u64 {
     let limits = slots.runs().flat_map(|(first, last)| [first, last]);
     let mut lengths = vec!["CLUSTER".len(), "SYNCSLOTS".len()];

@@ -1,7 +1,7 @@
 //! The mapping between table indices, node IDs and addresses.
 //!
-//! Members of a pre-formed cluster share one mapping, copy-on-write. The sharing only saves memory
-//! and time, and never leaks information between nodes.
+//! Members of a pre-formed cluster share one copy-on-write mapping. This is purely an optimisation
+//! and never leaks information between nodes.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ impl PeerIx {
         self.0 as usize
     }
 
-    /// Returns the index for the next node of a table that has `count` entries.
+    /// Returns the index of the next node to be added to a table with `count` entries.
     ///
     /// # Panics
     /// Panics if `count` is 65,535 or more.
@@ -39,7 +39,7 @@ pub struct Names {
     endpoints: Vec<EndpointIx>,
     /// The initial flags of the members of a pre-formed cluster.
     flags: Vec<Flags>,
-    /// Table indices by interned ID, with `UNKNOWN` for unknown nodes.
+    /// Maps each interned ID to its table index, or to `UNKNOWN` if it is not in the table.
     by_node: Vec<u16>,
 }
 
@@ -94,7 +94,7 @@ impl Names {
         }
     }
 
-    /// Returns the table indices by interned ID. Unknown nodes have an out-of-range index.
+    /// Returns the map from interned ID to table index. Unknown nodes map to an out-of-range index.
     #[inline]
     pub(crate) fn by_node(&self) -> &[u16] {
         &self.by_node

@@ -53,8 +53,8 @@ pub enum MessageType {
     MfStart = 8,
     /// A module message. The simulator never sends real module messages.
     ///
-    /// Combined with [`Body::Publish`], this type represents PUBLISHSHARD (Redis 7.0). Adding a
-    /// separate variant would break downstream code that matches on this enum.
+    /// This type also represents PUBLISHSHARD (Redis 7.0) when the body is [`Body::Publish`].
+    /// Adding a separate variant would break downstream code that matches on this enum.
     Module = 9,
 }
 

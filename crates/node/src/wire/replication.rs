@@ -52,7 +52,7 @@ pub enum ReplMessage {
     DumpBegins(Arc<Dump>),
     /// One part of the RDB, by index.
     DumpPart(Arc<Dump>, usize),
-    /// A command of the replication stream.
+    /// A command in the replication stream.
     Command(StreamCommand),
     /// An atomic slot migration message between two masters.
     Slots(Box<SlotMessage>),

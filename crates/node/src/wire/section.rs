@@ -17,14 +17,14 @@ use sim_store::id::{EndpointIx, NodeIx};
 pub struct Gossip {
     /// The node that the entry describes.
     pub node: NodeIx,
-    /// The node's address in the sender's view.
+    /// The node's address, as seen by the sender.
     pub endpoint: EndpointIx,
-    /// The time of the sender's pending ping to the node, in whole seconds, or 0 if there is none
-    /// (§0.3.3).
+    /// When the sender sent its pending ping to the node, in whole seconds, or 0 if no ping is
+    /// pending (§0.3.3).
     pub ping_sent: u32,
-    /// The time of the node's last pong in the sender's view, in whole seconds (§0.3.3).
+    /// When the sender last saw a pong from the node, in whole seconds (§0.3.3).
     pub pong_received: u32,
-    /// The node's flags in the sender's view.
+    /// The node's flags, as seen by the sender.
     pub flags: Flags,
 }
 
@@ -61,8 +61,8 @@ pub struct AnnouncedNames {
 /// The compact entries of a gossip section.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CompactGossip {
-    /// The `Names` that the indices refer to. Every node with a compact entry still has its initial
-    /// flags.
+    /// The name table for the indices. Compact entries are only used for nodes that still have
+    /// their initial flags.
     names: Arc<Names>,
     /// The Unix time, in seconds, that the pong offsets are relative to.
     pub(crate) base: u32,
@@ -127,7 +127,7 @@ impl GossipSection {
 }
 
 impl CompactGossip {
-    /// Starts an empty set of entries that uses the given `Names` and base time.
+    /// Clears the entries and sets the name table and base time.
     #[inline]
     pub(crate) fn open(&mut self, names: &Arc<Names>, base: u32) {
         if !Arc::ptr_eq(&self.names, names) {
@@ -145,7 +145,7 @@ impl CompactGossip {
         self.pong_offsets.fill(ABSENT);
     }
 
-    /// Adds a node that is not included yet.
+    /// Adds a node, which must not already be present.
     #[inline]
     pub(crate) fn insert(&mut self, ix: PeerIx, offset: u8) {
         let pulse = offset.max(NEVER_SEEN);

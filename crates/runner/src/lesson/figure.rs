@@ -16,7 +16,7 @@ use sim_scenario::{load, parse};
 #[derive(Debug)]
 pub struct PreparedFigure {
     pub plan: Plan,
-    /// At most one measure. If empty, the figure counts the runs that complete.
+    /// Holds at most one measure. If there is none, the figure counts completed runs.
     pub measures: Vec<Measure>,
     template: String,
 }
@@ -74,7 +74,7 @@ impl PreparedFigure {
         values.sort_unstable();
         let seconds = self.measures.first().map_or(1e6, |measure| match measure.unit() {
             Unit::Time => 1e6,
-            // Other measures that are shown as a time count milliseconds.
+            // All other measures that are displayed as times are in milliseconds.
             _ => 1e3,
         });
         let time = spread(&values, |value| format!("{:.1}", value as f64 / seconds), " s");

@@ -26,7 +26,7 @@ pub enum GoalResult {
 /// Returns an error if the file is not a valid scenario.
 pub fn judge(goal: &Goal, name: &str, bytes: &[u8]) -> Result<GoalResult, Box<Rejected>> {
     let mut file = parse(name, bytes, &[])?;
-    // Validate the unmodified file first, so that diagnostics point into the learner's text.
+    // Validate the unmodified file first, so that diagnostics refer to what the learner wrote.
     load(name, bytes, &[])?;
     let steps = &mut file.script.value.steps;
     let is_refused = |text: &str| {

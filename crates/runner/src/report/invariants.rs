@@ -6,7 +6,7 @@ use crate::runner::describe_violation;
 use sim_engine::invariants::{Invariant, Report};
 use sim_scenario::plan::Plan;
 
-/// Lists the violations of a run, with their times and nodes, and the invariants that were never
+/// Lists the time and nodes of each violation in a run. Also lists any invariants that were never
 /// exercised.
 #[derive(Debug)]
 pub struct ViolationReport<'a> {

@@ -1,4 +1,5 @@
-//! The text that `sim test` compares with a snapshot: the transcript of a run, or the part that `[test] only` selects.
+//! Snapshot text for `sim test`. This is the transcript of a run, optionally filtered by
+//! `[test] only`.
 //!
 //! The text has no colours, paths or line numbers and is not wrapped, so it depends only on what happens in the run.
 
@@ -50,22 +51,21 @@ struct Phrase<'p> {
     is_used: bool,
 }
 
-/// A sink that forwards only the commands and steps that match one of the phrases, along with their
-/// output. If there are no phrases, all records are forwarded.
+/// A sink that forwards only the commands and steps that match a phrase, along with their output.
+/// With no phrases, it forwards everything.
 struct Selection<'p, S> {
     sink: S,
     phrases: Vec<Phrase<'p>>,
     /// Whether the last command or step was selected.
     is_selected: bool,
-    /// Whether the most recent redis-cli command was selected, or `None` once it has exited. A
-    /// command that is still running when the script continues is a background command.
+    /// Whether the most recent redis-cli command was selected, or `None` once it has exited. If the
+    /// script moves on while the command is still running, it becomes a background command.
     is_running_selected: Option<bool>,
     is_background_selected: bool,
     /// Whether any delayed redis-cli command (a step with `after`) was selected. One flag covers
     /// all delayed commands, because their records cannot be told apart.
     is_delayed_selected: bool,
-    /// The interactive session opened by the last command. Only set if the command itself was not
-    /// selected.
+    /// The interactive session opened by the last command, unless that command was itself selected.
     session: Option<PartialSession>,
 }
 
@@ -74,7 +74,8 @@ struct PartialSession {
     /// The command that opened the session. It is held back until the first selected line is
     /// printed.
     command: Option<Record>,
-    /// Buffered output without a trailing newline. This is the prompt if a typed line follows.
+    /// Buffered output without a trailing newline. If the next record is typed input, this was the
+    /// prompt.
     prompt: String,
     is_line_selected: bool,
 }

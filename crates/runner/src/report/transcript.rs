@@ -41,7 +41,7 @@ enum Last {
     Note,
     /// A step other than a command.
     Step,
-    /// A command or typed line. The next output is its reply.
+    /// A command or a line of typed input. Its reply comes next.
     Typed,
     /// Output of a background program.
     Background,
@@ -156,8 +156,8 @@ impl<W: Write> Transcript<W> {
         Ok(())
     }
 
-    /// Prints a chunk of program output. If the chunk ends with a newline, `self.last` is set to
-    /// `whole`. Otherwise it is set to `Last::Open`.
+    /// Prints a chunk of program output. Sets `self.last` to `whole` if the chunk ends with a
+    /// newline, and to `Last::Open` otherwise.
     fn raw(&mut self, text: &str, whole: Last) -> io::Result<()> {
         if text.is_empty() {
             return Ok(());

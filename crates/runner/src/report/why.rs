@@ -24,7 +24,7 @@ pub struct WhyReport<'a> {
     pub answer: &'a Answer,
 }
 
-/// The maximum width to which event descriptions are padded in the list of suggested questions.
+/// The maximum padded width of an event description in the list of suggested questions.
 const WHAT_MAX: usize = 50;
 
 /// A printable list of suggested questions about a run.
@@ -32,7 +32,7 @@ const WHAT_MAX: usize = 50;
 pub struct PromptsReport<'a> {
     /// The scenario as it was named on the command line.
     pub scenario: &'a str,
-    /// The origin of the printed times.
+    /// Times are printed relative to this instant.
     pub zero: Time,
     pub prompts: &'a [Prompt],
 }

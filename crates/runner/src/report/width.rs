@@ -10,8 +10,8 @@ use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 pub struct Width(usize);
 
 impl Default for Width {
-    /// Returns 80 columns. This is also used for pipes and files, so that their contents are the
-    /// same on every machine.
+    /// Returns 80 columns. Pipes and files also use this width, so that the output is the same on
+    /// every machine.
     fn default() -> Width {
         Width(80)
     }

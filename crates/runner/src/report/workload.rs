@@ -70,7 +70,7 @@ fn unanswered(summary: &Summary) -> Option<String> {
     })
 }
 
-/// Lists the events that lost writes, ordered by the number of writes lost.
+/// Lists the events that caused write loss, largest loss first.
 fn losses(outcome: &Outcome) -> Vec<String> {
     let mut events: Vec<&Event> =
         outcome.summary.events.iter().filter(|event| event.lost > 0).collect();

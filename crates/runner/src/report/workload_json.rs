@@ -58,7 +58,7 @@ struct LossEventRecord {
     #[serde(flatten)]
     cause: LossCauseRecord,
     lost: u64,
-    /// Whether the old master has dropped its data. Only set when the cause of the loss is a merge.
+    /// Whether the old master has dropped its data. Only set for losses caused by a merge.
     #[serde(skip_serializing_if = "Option::is_none")]
     over: Option<bool>,
 }

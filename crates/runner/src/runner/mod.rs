@@ -48,8 +48,8 @@ pub struct Options {
     /// Checks all [invariants](sim_engine::invariants) during the run. An `expect invariants` step
     /// also enables this.
     pub judged: bool,
-    /// Ends the run early once the cluster is [quiescent](Stage::is_at_rest) and the remaining
-    /// steps only wait or expect conditions that already hold.
+    /// Ends the run early once the cluster is [quiescent](Stage::is_at_rest). The remaining steps
+    /// must all be waits or expectations that are already satisfied.
     pub ends_at_rest: bool,
     /// Allows the run to end early even while workloads are running. The cluster must have been
     /// quiescent long enough for all clients to catch up with its state.
@@ -59,7 +59,7 @@ pub struct Options {
 /// A seed that replaces the plan's seed partway through a run.
 #[derive(Debug, Clone, Copy)]
 pub struct LateSeed {
-    /// When the new seed takes effect.
+    /// The time at which the new seed takes effect.
     pub from: Time,
     pub seed: Seed,
 }

@@ -1,4 +1,4 @@
-//! The stream of records that describes a run.
+//! The records emitted during a run.
 //!
 //! The runner emits records and a [`Sink`] consumes them. Records carry only what happened and
 //! when; formatting is left to the sink.
@@ -13,7 +13,7 @@ use sim_store::rng::Seed;
 use sim_store::text::log::{Level, Role};
 use sim_store::time::{Span, Time, Wall};
 
-/// A consumer of the records of a run.
+/// A consumer of a run's records.
 #[warn(missing_docs)]
 pub trait Sink {
     /// Receives a record. Returning `Break` cancels the run.
@@ -89,9 +89,9 @@ pub enum RecordEvent {
     Exited(Job, u8),
     /// The most recent redis-cli was killed.
     Aborted {
-        /// The number of requests that it had sent.
+        /// The number of requests sent before it was killed.
         requests: u32,
-        /// The last request that it sent.
+        /// The last request sent.
         last: String,
     },
     /// A step other than a command has completed.
@@ -141,7 +141,7 @@ pub enum Job {
     Foreground,
     /// The redis-cli that is running in the background.
     Background,
-    /// A redis-cli started by a step with `after`, numbered from 0.
+    /// A redis-cli started by a delayed step (`after`). These are numbered from 0.
     Beside(u32),
 }
 

@@ -39,8 +39,8 @@ pub struct LiveSession<'a> {
     load: Load<'a>,
     /// The scenario that the session started with.
     base: ScenarioFile,
-    /// The plan that is used as context when parsing the next step. It contains only those earlier
-    /// steps that later steps may depend on.
+    /// The context for parsing the next step. This plan keeps only the steps that later ones may
+    /// depend on.
     context: Plan,
     /// The plan of the most recent step, or the initial plan.
     plan: Plan,
@@ -130,9 +130,8 @@ impl<'a> LiveSession<'a> {
     /// Returns an error if the scenario is invalid or one of its steps fails.
     pub fn begin(file: &ScenarioFile, load: Load<'a>) -> Result<LiveSession<'a>, Box<Rejected>> {
         let above = without_limit(file);
-        // Keep the script's own time limit, so that a step that never ends fails just as it does in
-        // `sim run`. If the script is known to need more time than that, remove the limit instead
-        // of rejecting the script.
+        // Keep the script's own time limit, so that a step that hangs fails just as it does in
+        // `sim run`. If the limit is too short for the script to load, retry without it.
         let plan = load(&text(file)).or_else(|_| load(&text(&above)))?;
         let options = Options { without_logs: true, ..Options::default() };
         let mut silence = Silence;
@@ -216,8 +215,7 @@ impl<'a> LiveSession<'a> {
         self.stage().world.has_power(node)
     }
 
-    /// Returns true if clients can reach a node's machine, meaning that the machine is powered on
-    /// and is not partitioned from the clients.
+    /// Returns true if a node's machine is powered on and is not partitioned from the clients.
     #[must_use]
     pub fn is_reachable(&self, node: NodeNo) -> bool {
         let world = &self.stage().world;
@@ -250,17 +248,16 @@ impl<'a> LiveSession<'a> {
             let _ = stage.run_until(until);
             return;
         }
-        // Only the time limit could end the run here, and a session's limit is a year.
+        // This can only fail at the time limit, which is one year for a session.
         let _ = self.with_runner(&mut Silence, |runner| runner.pass_until(until));
     }
 
-    /// Advances time until an external client receives an event, but no further than `until`.
+    /// Advances time until an external client receives an event or `until` is reached.
     pub fn advance_until_client_event(&mut self, until: Time) {
         self.advance_until_client_events(1, until);
     }
 
-    /// Advances time until `times` events are queued for external clients, but no further than
-    /// `until`.
+    /// Advances time until `times` events are queued for external clients or `until` is reached.
     pub fn advance_until_client_events(&mut self, times: usize, until: Time) {
         if let Some(stage) = self.idle_stage() {
             // No event budget is set, so this cannot fail.
@@ -285,8 +282,7 @@ impl<'a> LiveSession<'a> {
         }
     }
 
-    /// Takes the next cluster bus event addressed to a real server that has joined the simulated
-    /// cluster.
+    /// Takes the next bus event for a real server that has joined the simulated cluster.
     pub fn take_server_event(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
         self.stage_mut().world.take_remote_event()
     }
@@ -302,8 +298,8 @@ impl<'a> LiveSession<'a> {
         self.next_client - 1
     }
 
-    /// Ensures that a step and a client action never happen in the same microsecond, because the
-    /// exported scenario could not express their order.
+    /// Ensures that a step and a client action never happen in the same microsecond. An exported
+    /// scenario would have no way to record their order.
     fn switch_actor(&mut self, actor: Actor) {
         if self.is_in_step() {
             return;
@@ -319,13 +315,13 @@ impl<'a> LiveSession<'a> {
         self.acted = Some((self.now(), actor));
     }
 
-    /// Applies an action of an external client.
+    /// Applies an external client's action.
     pub fn act(&mut self, client: u32, act: ClientAction) {
         self.switch_actor(Actor::Client);
         self.act_from_outside(ExternalAction::Client(client, act));
     }
 
-    /// Applies an action of a real server on one of its bus links.
+    /// Applies a real server's action on one of its bus links.
     pub fn act_as_server(&mut self, link: RemoteLink, act: RemoteAction) {
         self.switch_actor(Actor::Client);
         self.act_from_outside(ExternalAction::Server(link, act));
@@ -334,7 +330,8 @@ impl<'a> LiveSession<'a> {
     /// Opens a bus link from the real server at `from` to a simulated node.
     pub fn connect_as_server(&mut self, from: SocketAddr, to: SocketAddr) -> RemoteLink {
         self.switch_actor(Actor::Client);
-        // Run this microsecond's remaining events first, because they may open links too.
+        // Run any events that are still due at the current time first, because they may also open
+        // links.
         self.pass(self.now());
         let link = self.stage().world.next_remote_link();
         self.act_from_outside(ExternalAction::Server(link, RemoteAction::Connect(from, to)));
@@ -440,9 +437,9 @@ impl<'a> LiveSession<'a> {
         let limit = format!("{}s", (lasted + DEFAULT_LIMIT).as_micros() / 1_000_000);
         file.limit = (lasted > DEFAULT_LIMIT).then(|| Located::new(limit));
         if self.is_cut_short {
-            // Set the time limit so that the replay stops where the session did. If a step has a
-            // fixed duration that exceeds this limit, the scenario would be rejected. In that case,
-            // let the step run to completion.
+            // Set the time limit so that the replay stops where the session did. A scenario is
+            // rejected if a fixed-duration step exceeds the limit, so in that case let the step run
+            // to completion.
             file.limit = Some(Located::new(seconds(self.now())));
             if (self.load)(&text(&file)).is_err() {
                 file.limit = Some(Located::new(seconds(Time::ZERO + MAX_DURATION)));
@@ -472,8 +469,8 @@ fn seconds(time: Time) -> String {
     format!("{}.{:06}s", time.0 / 1_000_000, time.0 % 1_000_000)
 }
 
-/// Returns true if later steps may need this step in order to be valid. This applies to steps that
-/// define a variable or an address, and to steps that start a node, a listener or a workload.
+/// Returns true if later steps may depend on this one. That is the case if it defines a variable or
+/// an address, or starts a node, a listener or a workload.
 fn is_context(step: &Step) -> bool {
     use ProcessAction::{Restart, Start};
     step.moves().next().is_some()

@@ -1,6 +1,7 @@
 //! Tracks the value that each node has for every key used in the script's commands.
 //!
-//! Only the HTML page shows these values, so they are recorded together with message deliveries.
+//! These values are only shown on the HTML page, so they are recorded only when message deliveries
+//! are.
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
@@ -9,7 +10,7 @@ use sim_store::time::{Span, Time};
 
 /// The interval between samples.
 const PERIOD: Span = Span::millis(20);
-/// Keys are not tracked in larger clusters, because the page has no room for them.
+/// The maximum cluster size for key tracking. The HTML page has no room for more nodes.
 const NODES_MAX: usize = 20;
 /// Longer values are truncated to this many characters.
 const LENGTH_MAX: usize = 24;
@@ -42,8 +43,8 @@ pub(super) struct KeyWatch {
 }
 
 impl KeyWatch {
-    /// Adds a command's arguments as candidate keys. Earlier candidates that turned out not to be
-    /// keys are dropped.
+    /// Adds a command's arguments as candidate keys, and drops earlier candidates that never
+    /// existed as keys.
     pub(super) fn typed(&mut self, command: &str) {
         let Some(command) = command.strip_prefix("redis-cli") else { return };
         self.words.retain(|word| word.is_key);

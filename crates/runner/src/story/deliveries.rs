@@ -27,7 +27,7 @@ const MAX_SAVE_DELAY: Span = Span::millis(100);
 /// A ping that is unanswered for longer than this is recorded as [`Unanswered`].
 const SILENCE: Span = Span::millis(500);
 
-/// The delivery record of a run's bus messages.
+/// Tracks the delivery of bus messages during a run.
 #[derive(Debug, Default)]
 pub struct Deliveries {
     /// The latency above which a message counts as late.
@@ -109,7 +109,7 @@ impl Deliveries {
         Deliveries { late_threshold: usual + LATE, ..Deliveries::default() }
     }
 
-    /// Returns the send time of the message that was read during `event`, if it was late.
+    /// If the message read during `event` was late, returns the time it was sent.
     #[must_use]
     pub fn late(&self, event: EventId) -> Option<Time> {
         self.late.get(&event).copied()
@@ -126,8 +126,8 @@ impl Deliveries {
         (at + self.late_threshold < self.ended).then(|| reached.collect())
     }
 
-    /// Returns which message was lost, the ping or the pong, when `node` flagged `about` as PFAIL
-    /// during `event`.
+    /// Returns whether a lost ping or a lost pong caused `node` to flag `about` as PFAIL during
+    /// `event`.
     #[must_use]
     pub fn lost_half(&self, event: EventId, node: NodeNo, about: NodeIx) -> Option<Half> {
         self.lost_halves.get(&(event, node, about)).copied()
@@ -145,7 +145,7 @@ impl Deliveries {
         &self.silences
     }
 
-    /// Stops waiting for a pong. If the wait exceeded `SILENCE`, it is recorded as `Unanswered`.
+    /// Stops waiting for a pong, and records an `Unanswered` period if the wait exceeded `SILENCE`.
     fn answered(&mut self, (node, about): (NodeNo, NodeNo), to: Option<Time>, now: Time) {
         let Some(PendingPings { since: from, .. }) = self.pings.remove(&(node, about)) else {
             return;

@@ -1,4 +1,4 @@
-//! The events of a story, in an owned form that outlives the run.
+//! Owned copies of a run's events, which remain available after the run ends.
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, RecordPayload, View, served};
@@ -12,7 +12,7 @@ pub struct StoryEvent {
     pub at: Time,
     /// The simulation event during which this happened.
     pub event: EventId,
-    /// The simulation event that caused it, or [`EventId::OUTSIDE`] for an external cause.
+    /// The simulation event that caused this event, or [`EventId::OUTSIDE`] for an external cause.
     pub cause: EventId,
     /// The sender of the bus message that the node was handling, if any.
     pub heard_from: Option<NodeNo>,
@@ -42,7 +42,7 @@ pub enum Act {
     Astray {
         node: NodeNo,
         about: Vec<NodeNo>,
-        /// The node that now has the stale address, if any. This can be the node itself.
+        /// The node that is now listening at the old address, if any. This may be `node` itself.
         there: Option<NodeNo>,
     },
     /// A node made a decision or updated its view.
@@ -72,13 +72,13 @@ impl Act {
         })
     }
 
-    /// Returns true if a process starts, crashes or exits.
+    /// Returns true for a process start, crash or exit.
     #[must_use]
     pub fn ends_or_begins(&self) -> bool {
         matches!(self, Act::Started(..) | Act::Crashed(_) | Act::Ended(..))
     }
 
-    /// Returns true if a process crashes or exits.
+    /// Returns true for a process crash or exit.
     #[must_use]
     pub fn ends(&self) -> bool {
         self.ends_or_begins() && !matches!(self, Act::Started(..))

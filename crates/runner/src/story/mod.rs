@@ -65,7 +65,7 @@ pub struct Story<'a> {
     pub breaches: Vec<Violation>,
     /// The delivery status of each message, if deliveries were recorded.
     pub deliveries: Deliveries,
-    /// The value history of the keys that the script's commands mention, if deliveries were
+    /// Sampled values of the keys used in the script's commands. Empty unless deliveries were
     /// recorded.
     pub contents: Vec<KeySample>,
     /// The view of every node before the first event.

@@ -36,7 +36,7 @@ pub struct Moment {
 }
 
 impl Moment {
-    /// Returns the description as of `now`, or `None` if the moment has not started.
+    /// Returns the description as of `now`, or `None` if `now` is before the first event.
     #[must_use]
     pub fn text_by(&self, now: Time) -> Option<&str> {
         if self.at <= now {
@@ -50,13 +50,13 @@ impl Moment {
 /// A `Moment` to which more events may still be added.
 struct OpenMoment {
     moment: Moment,
-    /// The index of the timeline row that the moment belongs to.
+    /// The index of the timeline row that contains this `Moment`.
     line: usize,
-    /// The indices of the events that it describes.
+    /// The indices of the events in this `Moment`.
     described: Vec<usize>,
 }
 
-/// Returns the moments of a run in order, starting with the first fault or command.
+/// Splits a run into `Moment`s, starting at the first fault or command.
 #[must_use]
 pub fn moments(story: &Story<'_>) -> Vec<Moment> {
     let hindsight = Hindsight::of(story);
@@ -103,7 +103,7 @@ pub fn moments(story: &Story<'_>) -> Vec<Moment> {
     moments
 }
 
-/// Fills in the direct cause of each moment.
+/// Fills in the direct cause of each `Moment`.
 fn link(story: &Story<'_>, found: &mut [OpenMoment]) {
     let described: Vec<&[usize]> = found.iter().map(|open| open.described.as_slice()).collect();
     let links = Causes::of(story).links(&described);
@@ -115,7 +115,7 @@ fn link(story: &Story<'_>, found: &mut [OpenMoment]) {
     }
 }
 
-/// Returns the label for the first moment of a row, if it is a key event.
+/// Returns a short label if the row is a key event. Only the row's first `Moment` is labelled.
 fn name(content: &RowContent) -> Option<&'static str> {
     Some(match content {
         RowContent::Typed(_) => "command",
@@ -148,8 +148,8 @@ fn name(content: &RowContent) -> Option<&'static str> {
 const FIRST_SUSPICION: &str = "first PFAIL";
 const SLOTS_MOVE: &str = "slots move";
 
-/// Removes repeated PFAIL and slot migration labels, which tend to occur in long runs. Only the
-/// first label of each kind is kept after each external action.
+/// Removes repeated PFAIL and slot migration labels, which are common in long runs. After each
+/// external action, only the first label of each kind is kept.
 fn only_first_suspicions(moments: &mut [Moment]) {
     let mut seen: Vec<&str> = Vec::new();
     for moment in moments {

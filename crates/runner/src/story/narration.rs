@@ -49,7 +49,7 @@ impl Names {
         self.all(nodes, "and")
     }
 
-    /// Lists every node, with `word` as the conjunction before the last one.
+    /// Formats the full list of nodes, joining the last two with `word`.
     #[must_use]
     pub fn all(&self, nodes: &[NodeNo], word: &str) -> String {
         let mut text = String::new();
@@ -90,7 +90,7 @@ pub fn duration(span: Span) -> String {
     }
 }
 
-/// Formats a count of tenths or hundredths as a decimal without trailing zeros.
+/// Formats `number / scale` as a decimal without trailing zeros. `scale` is 10 or 100.
 fn decimal(number: u64, scale: u64, unit: &str) -> String {
     let digits = if scale == 10 { 1 } else { 2 };
     let text = format!("{}.{:0digits$}", number / scale, number % scale);

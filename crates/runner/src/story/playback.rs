@@ -56,7 +56,7 @@ pub enum ElectionProgress {
     },
 }
 
-/// A node's view of an unhealthy peer, in order of increasing severity.
+/// How unhealthy a peer looks to a node, from least to most severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PeerHealth {
     /// A ping to the peer is unanswered.
@@ -116,7 +116,7 @@ impl<'s> Playback<'s> {
         self.now
     }
 
-    /// Tracks the state that a `View` does not store.
+    /// Updates the playback state that is not part of the `View`.
     fn pass(&mut self, act: &Act, at: Time) {
         match *act {
             Act::Fault(Fault::PowerOff(node)) => self.ends(node, "without power"),
@@ -137,8 +137,7 @@ impl<'s> Playback<'s> {
         }
     }
 
-    /// Records why a process stopped responding. An existing reason is only overwritten if it is
-    /// "paused".
+    /// Records why a process stopped responding. The first reason is kept, unless it was "paused".
     fn ends(&mut self, node: NodeNo, how: &'static str) {
         match self.down.get_mut(&node) {
             Some(before) if *before == "paused" => *before = how,
@@ -227,8 +226,8 @@ impl<'s> Playback<'s> {
         failure_flags
     }
 
-    /// Returns two numbers: how many masters consider `about` to be failing, as far as `node`
-    /// knows, and the quorum needed to mark it as FAIL.
+    /// Returns `(count, quorum)`, where `count` is the number of masters that `node` knows to have
+    /// flagged `about` as failing.
     #[must_use]
     pub fn failure_reports(&self, node: NodeNo, about: NodeNo) -> (u32, u32) {
         let node_view = self.node(node);
@@ -241,8 +240,8 @@ impl<'s> Playback<'s> {
         (all.len() as u32, majority(voters.len() as u32))
     }
 
-    /// Returns the sender, receiver and send time of the oldest unanswered ping that has not yet
-    /// resulted in PFAIL.
+    /// Returns the sender, receiver and send time of the oldest unanswered ping. Peers that are
+    /// already flagged as PFAIL are skipped.
     #[must_use]
     pub fn longest_wait(&self) -> Option<(NodeNo, NodeNo, Time)> {
         let silences = self.story.deliveries.silences().iter();
@@ -319,7 +318,7 @@ impl<'s> Playback<'s> {
         false
     }
 
-    /// Returns the availability of a shard to clients.
+    /// Returns whether a shard is serving clients, and if not, why.
     #[must_use]
     pub fn service(&self, shard: &Shard) -> ShardService {
         let Some(holder) = self.holder(shard) else { return ShardService::NoSlots };

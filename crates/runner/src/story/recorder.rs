@@ -32,10 +32,10 @@ pub(super) struct Recorder {
     pub(super) names: BTreeMap<NodeIx, NodeNo>,
     pub(super) ids: BTreeMap<NodeNo, NodeId>,
     pub(super) groups: BTreeMap<GroupIx, Vec<NodeIx>>,
-    /// The number of nodes that must be healthy before recording starts. Until then, the many
-    /// startup notices of a pre-formed cluster only update the initial view.
+    /// The number of nodes that must be healthy before recording starts. Until then, startup
+    /// notices from a pre-formed cluster only update the initial view.
     awaited: usize,
-    /// The event in which the most recent bus message was read, and its sender.
+    /// The event ID and sender of the last bus message that was read.
     message: Option<(EventId, NodeNo)>,
     /// Nodes that have just started and are still reporting the state that they loaded from disk.
     fresh: BTreeSet<NodeNo>,
@@ -94,8 +94,8 @@ impl Recorder {
         });
     }
 
-    /// Records a command. Subsequent events are only attributed to redis-cli commands, because
-    /// other commands cannot affect the nodes.
+    /// Records a command. Only redis-cli commands can affect the nodes, so other commands are never
+    /// treated as the cause of later events.
     fn typed(&mut self, at: Time, text: &str) {
         self.keep_from_outside(at, Act::Typed(text.to_owned()));
         let last = self.events.len().checked_sub(1);
@@ -203,7 +203,7 @@ pub(super) struct ScriptRecorder<'s> {
     pub(super) last_queried: Option<Time>,
     /// The changes in the result of the watched condition or query.
     pub(super) changes: Vec<Change>,
-    /// Samples the keys that commands mention, if enabled.
+    /// Samples the values of keys used in commands, if sampling is enabled.
     pub(super) keys: Option<KeyWatch>,
 }
 
@@ -219,7 +219,8 @@ impl Sink for ScriptRecorder<'_> {
         let mut recorder = self.recorder.borrow_mut();
         match &record.what {
             record::RecordEvent::Command(text) => recorder.typed(record.at, text),
-            // A redis-cli delayed by `after` is reported as a step rather than a command.
+            // A redis-cli command that is delayed with `after` arrives as a `Step` record, not a
+            // `Command` record.
             record::RecordEvent::Step(text, _) if text.starts_with("redis-cli") => {
                 recorder.typed(record.at, text);
             }

@@ -1,8 +1,7 @@
 //! Detects nodes that have a stale address for a peer.
 //!
-//! A node that has moved connects to its peers, which learn its new address from that connection.
-//! This fails if all nodes have moved or if two have swapped addresses, and the nodes may then
-//! never find each other.
+//! When a node moves, its peers learn the new address from its next connection. This does not work
+//! if all nodes move or if two swap addresses, so the nodes may never find each other again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -28,8 +27,8 @@ pub(super) struct AddressWatch {
     first: Vec<SocketAddr>,
     /// The address history of each node that has moved.
     former: BTreeMap<NodeNo, BTreeSet<SocketAddr>>,
-    /// The stale addresses, keyed by node and peer. Each value holds the time at which the address
-    /// became stale, the node that now has the address, and whether the problem has been reported.
+    /// The stale addresses, keyed by `(node, peer)`. The value is when the address became stale,
+    /// which node is there now, and whether it has been reported.
     stale: BTreeMap<(NodeNo, NodeNo), (Time, AtOldAddress, bool)>,
     last_scan: Time,
 }

@@ -1,4 +1,4 @@
-//! Translates observer records into the changes that measures react to.
+//! Translates observer records into measurable changes.
 
 use smallvec::{SmallVec, smallvec};
 
@@ -17,7 +17,7 @@ pub(super) enum Measurable {
     Action(MeasuredAction, Option<NodeNo>),
     /// A state change on a node, with the peer that it concerns, if any.
     NodeChange(NodeChange, NodeNo, Option<NodeIx>),
-    /// Any other change. It may still cause a condition on all nodes to become true.
+    /// Any other change. It can still complete an event that depends on all nodes.
     Other,
 }
 
@@ -65,7 +65,7 @@ fn of_fault(fault: &Fault) -> Changes {
             smallvec![Measurable::Action(MeasuredAction::Partition, None)]
         }
         Fault::Heal => smallvec![Measurable::Action(MeasuredAction::Heal, None)],
-        // These faults are either not measured or are detected from a later record, such as
+        // These faults are either not measured, or are detected through a later record such as
         // `Crashed`.
         Fault::Start(_)
         | Fault::Crash(_)
@@ -110,8 +110,8 @@ fn of_notice(before: &View, node: NodeNo, notice: Notice) -> Changes {
     }
 }
 
-/// Returns true if the change is currently in effect on a node. Always returns true for a node that
-/// is down, and for the victim if the change is about the victim.
+/// Returns true if `node` is currently in the state that `change` leads to. Nodes that are down
+/// always pass. So does the victim, since it never flags itself.
 pub(super) fn is_in_effect(
     view: &View,
     change: NodeChange,
@@ -131,12 +131,14 @@ pub(super) fn is_in_effect(
         NodeChange::Cleared => !about.is_some_and(|about| node_view.marks_failed(about)),
         NodeChange::Ok => node_view.state_ok(),
         NodeChange::Down => !node_view.state_ok(),
-        // These happen on a single node, so no measure can require them of all nodes.
+        // Elections and promotions involve a single node, so they are never checked across all
+        // nodes.
         NodeChange::Election | NodeChange::Promotion => false,
     }
 }
 
-/// Returns true if a node is down, or knows every running node and has no handshake in progress.
+/// Returns true if the node knows every running node and has no handshake in progress. Always true
+/// for a node that is down.
 pub(super) fn knows_all(view: &View, node: NodeNo) -> bool {
     !view.node(node).is_responsive() || view.knows_all(node)
 }

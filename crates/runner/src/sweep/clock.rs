@@ -75,7 +75,7 @@ impl Clock {
         }
     }
 
-    /// Determines the victim from a change, unless it is already known.
+    /// Sets the victim if `change` identifies one and none is known yet.
     fn look_for_victim(&mut self, change: Measurable, view: &View) {
         let found = match (self.interval.victim, change) {
             (Victim::First(action), Measurable::Action(done, Some(node))) if action == done => {
@@ -126,8 +126,8 @@ impl Clock {
 #[derive(Debug)]
 struct EventWatch {
     event: Event,
-    /// True once at least one node has made the change. Until then, there is no need to check all
-    /// nodes.
+    /// True once the change has occurred on at least one node. Until then, there is no need to
+    /// check all nodes.
     has_started: bool,
     /// The node that failed the previous check. The next check starts with this node.
     last_failed: NodeNo,
@@ -138,7 +138,7 @@ impl EventWatch {
         EventWatch { event, has_started: false, last_failed: NodeNo(0) }
     }
 
-    /// Returns true if the change completes the event.
+    /// Returns true if `change` triggers the watched event.
     fn sees(&mut self, change: Measurable, view: &View, victim: Option<NodeNo>) -> bool {
         match self.event {
             Event::Deed(action) => match change {

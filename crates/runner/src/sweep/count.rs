@@ -125,7 +125,7 @@ impl Count {
         matches!(self, Count::Total(Total::SlotSeconds | Total::Up))
     }
 
-    /// Returns the count's value at the end of a run.
+    /// Returns the final value of this count.
     pub(super) fn read(
         &self,
         writes: &WriteCounts,

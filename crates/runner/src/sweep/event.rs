@@ -16,8 +16,8 @@ pub enum Event {
     Known,
 }
 
-/// An external action on the cluster. If the action stops or pauses a process, that node becomes
-/// the victim of the measurement.
+/// An action applied to the cluster from outside. A node that is stopped or paused this way is
+/// called the victim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MeasuredAction {
     /// A process dies abruptly from SIGKILL, SIGSEGV or a power failure.
@@ -40,7 +40,8 @@ pub enum MeasuredAction {
     Heal,
     /// A node receives an admin command that changes the cluster.
     Command,
-    /// A node receives CLUSTER MEET. If there are several, the measurement starts at the last one.
+    /// A node receives CLUSTER MEET. If this happens more than once, the measurement starts at the
+    /// last occurrence.
     Meet,
 }
 
@@ -66,9 +67,9 @@ pub enum NodeChange {
 /// Selects the node on which a state change is observed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Who {
-    /// The first node to make the change.
+    /// The first node on which the change occurs.
     First,
-    /// The last running node to make the change.
+    /// The last running node on which the change occurs.
     Last,
     /// The victim itself.
     Victim,
@@ -138,8 +139,7 @@ impl Event {
     }
 }
 
-/// Returns the action for a keyword if the action stops or pauses a process. Only these actions can
-/// have a victim.
+/// Parses the keyword of an action that stops or pauses a process. Other actions have no victim.
 pub(super) fn action_with_victim(word: &str) -> Option<MeasuredAction> {
     let action = ACTIONS.iter().find(|(known, _)| *known == word)?.1;
     let ends = [

@@ -27,7 +27,7 @@ pub enum Quantity {
     Count(Count),
 }
 
-/// The two events that delimit a time measure.
+/// The start and end events of a time measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimedInterval {
     /// The event that starts the measurement.
@@ -41,11 +41,11 @@ pub struct TimedInterval {
 /// Selects the node that `pfail`, `fail` and `cleared` events refer to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Victim {
-    /// The first node that this action targets.
+    /// The first node targeted by this action.
     First(MeasuredAction),
     /// A specific node.
     Node(NodeNo),
-    /// The first node whose failure flag is set or cleared by a peer after the start event.
+    /// The first node that a peer flags as failing, or stops flagging, after the start event.
     Suspect,
 }
 
@@ -116,8 +116,8 @@ impl Measure {
     /// per killed node.
     ///
     /// # Errors
-    /// Returns an error in the same cases as [`Measure::parse`], or if no step applies that action
-    /// to a node.
+    /// Fails in the same cases as [`Measure::parse`], or if no step performs the action after
+    /// `each` on any node.
     pub fn parse_all(text: &str, plan: &Plan) -> Result<Vec<Measure>, BadMeasure> {
         let Some(rest) = text.trim_start().strip_prefix("each ") else {
             return Ok(vec![Measure::parse(text, plan)?]);

@@ -186,7 +186,7 @@ impl Results {
         self.values(measure).map(Span)
     }
 
-    /// Returns the values of a measure in its unit, for the runs in which it occurred.
+    /// Returns the raw values of a measure, skipping runs that have no value.
     pub fn values(&self, measure: usize) -> impl Iterator<Item = u64> {
         self.runs.iter().filter_map(move |run| run.values[measure])
     }

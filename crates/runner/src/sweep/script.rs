@@ -1,4 +1,4 @@
-//! Inspects a scenario's steps to determine which measured actions can occur.
+//! Scans a script for the actions that can be measured.
 
 use crate::sweep::event::MeasuredAction;
 use sim_engine::network::NodeNo;
@@ -32,7 +32,7 @@ pub(super) fn missing_action_error(action: MeasuredAction) -> (&'static str, &'s
     }
 }
 
-/// A wrapper around a plan that finds the measurable actions in its steps.
+/// Finds the measurable actions in a plan's steps.
 pub(super) struct MeasuredScript<'a> {
     pub(super) plan: &'a Plan,
 }
@@ -79,7 +79,7 @@ impl MeasuredScript<'_> {
         victims
     }
 
-    /// Returns true if some step appears to perform this action.
+    /// Returns true if any step appears to perform this action.
     pub(super) fn contains(&self, action: MeasuredAction) -> bool {
         let steps = &self.plan.steps;
         if action == MeasuredAction::Restart {

@@ -15,7 +15,7 @@ pub(super) struct ServedTime {
     view: View,
     failovers: u64,
     begun: Option<Time>,
-    /// The time up to which the totals have been accumulated.
+    /// When the totals were last updated.
     since: Time,
     /// The number of slots that are currently not served.
     out: u16,

@@ -38,13 +38,11 @@ pub(super) fn add_missing_masters(
     missing
 }
 
-/// Adds the nodes that redis-cli could not reach. This is used when no replica names any of these
-/// nodes as its master.
+/// Adds the unreachable nodes that no replica lists as its master.
 ///
-/// The number of missing masters is estimated from the number of unowned slots, and the slots are
-/// divided among those masters. The remaining nodes become replicas of the masters with the fewest
-/// replicas. When building a scenario, nodes are only added if some slots would otherwise be
-/// unowned.
+/// The number of missing masters is estimated from the unowned slots, which are then divided among
+/// them. The remaining nodes become replicas of the masters with the fewest replicas. When building
+/// a scenario, nothing is added if every slot already has an owner.
 pub(super) fn add_unreachable(
     reports: &mut IndexMap<NodeId, NodeReports>,
     views: &[NodeListing],
@@ -156,7 +154,7 @@ fn unreachable(
     addresses
 }
 
-/// Creates the record of a failed master without slots.
+/// Creates an entry for a failed master that has no slots.
 fn dead(id: NodeId, host: Option<ListedHost>, port: u16, span: TextRange) -> NodeReports {
     let best = ListedEntry {
         id,

@@ -34,7 +34,7 @@ pub(super) struct NodeReports {
     pub(super) group: usize,
 }
 
-/// A merged cluster, together with a record of the information that was missing from its listings.
+/// A merged cluster, plus details of what its listings were missing.
 ///
 /// The missing information is filled in so that `cluster` can be simulated: every slot has an owner
 /// and every node has an address.
@@ -45,7 +45,7 @@ pub struct ClusterSurvey {
     pub unowned: SlotSet,
     /// Nodes that have no address in any listing.
     pub lost: Vec<NodeId>,
-    /// Masters that are not listed, each with the location of a replica that refers to it.
+    /// Masters that are missing from the listing, each with the location of one of its replicas.
     pub missing: Vec<(NodeId, TextRange)>,
     /// Nodes that were dropped because they are in handshake or are stale entries.
     pub leftovers: Vec<NodeId>,
@@ -60,7 +60,8 @@ pub(super) fn merge(
 ) -> Result<ListedCluster, Vec<ListingError>> {
     let survey = survey(views, purpose)?;
     let ClusterSurvey { mut cluster, unowned, lost, missing, suspected, .. } = survey;
-    // A missing master whose address and slots could be inferred is simply treated as down.
+    // A missing master is only an error if its address and slots could not be inferred. Otherwise,
+    // it is treated as down.
     if let Some((_, span)) = missing.iter().find(|(id, _)| lost.contains(id)) {
         return fail_with(ListingErrorKind::NoMaster, span.clone(), None);
     }
@@ -215,8 +216,7 @@ fn fail_with<T>(
     Err(vec![ListingError { problem, place: span, see }])
 }
 
-/// Checks that no slot has two owners within a listing. Two owners would mean that the listing
-/// mixes two clusters.
+/// Checks that no slot has two owners, which would mean that the listing mixes two clusters.
 fn check_unique_owners(view: &NodeListing) -> Result<(), Vec<ListingError>> {
     let mut taken = SlotSet::default();
     for (at, entry) in view.entries.iter().enumerate() {

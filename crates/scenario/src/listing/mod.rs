@@ -39,13 +39,13 @@ pub use crate::listing::views::NodeListing;
 use sim_store::id::NodeId;
 use sim_store::slot::SlotSet;
 
-/// The purpose for which a listing is parsed.
+/// What a listing will be used for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ListingUse {
-    /// Building a scenario. Scenarios are saved and run again later, so the same text must always
-    /// yield the same nodes.
+    /// The listing is used to build a scenario. Scenarios are saved and rerun, so the same text
+    /// must always yield the same nodes.
     Scenario,
-    /// Analysing the current state of the cluster, as `whatif` and `diagnose` do.
+    /// The listing is used to analyse the cluster's current state, as in `whatif` and `diagnose`.
     Analysis,
 }
 
@@ -152,7 +152,7 @@ pub fn is_text(text: &str) -> bool {
 /// Parses the listings of one or more nodes and merges them into a cluster.
 ///
 /// # Errors
-/// Returns all errors if the format is not recognised or the listing is incomplete.
+/// Fails if the format is not recognised or the listing is incomplete.
 pub fn read(text: &str) -> Result<ListedCluster, Vec<ListingError>> {
     read_for(text, ListingUse::Scenario)
 }
@@ -163,7 +163,7 @@ pub fn read(text: &str) -> Result<ListedCluster, Vec<ListingError>> {
 /// unless there is stronger evidence.
 ///
 /// # Errors
-/// Returns all errors if the format is not recognised or the listing is incomplete.
+/// Fails if the format is not recognised or the listing is incomplete.
 pub fn read_for_analysis(text: &str) -> Result<ListedCluster, Vec<ListingError>> {
     read_for(text, ListingUse::Analysis)
 }

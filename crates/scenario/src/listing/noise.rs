@@ -138,7 +138,7 @@ pub(super) fn classify(line: TextLine<'_>) -> NoiseLine {
     if is_prose(text) { NoiseLine::Prose } else { NoiseLine::Unknown }
 }
 
-/// Returns true if the line is surrounding text that cannot be part of a reply.
+/// Returns true for lines that cannot be part of a reply, such as prompts and comments.
 pub(super) fn is_around(text: &str) -> bool {
     let is_known = |beginning: &str| text.starts_with(beginning);
     OUTPUTS.iter().any(|(beginning, _)| is_known(beginning) && *beginning != "slots:")

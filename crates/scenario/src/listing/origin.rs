@@ -6,7 +6,7 @@ use sim_node::config;
 use sim_store::rules::Version;
 use sim_store::rules::version::Release;
 
-/// The server that a text came from, as precisely as it can be determined.
+/// The server that produced a text, and its version if known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
     /// A specific release.
@@ -27,14 +27,14 @@ const VERSION_PREFIXES: [(&str, Product); 6] = [
     ("Valkey server v=", Product::Valkey),
 ];
 
-/// The log messages that precede the version of the server that wrote an RDB file. That version may
-/// differ from the running version.
+/// Log prefixes that are followed by the version that wrote an RDB file. This may differ from the
+/// running version.
 const WRITERS: [(&str, Product); 2] = [
     ("Loading RDB produced by version ", Product::Redis),
     ("Loading RDB produced by Valkey version ", Product::Valkey),
 ];
 
-/// Phrases that identify a server, because only certain servers print them.
+/// Phrases that only certain servers or versions print.
 const MARKERS: [(&str, Origin); 8] = [
     ("PRIMARY <-> REPLICA", Origin::Valkey),
     ("new primary", Origin::Valkey),

@@ -150,8 +150,8 @@ pub(super) fn read(
     (entries, count)
 }
 
-/// Finds a place where `console.log` omitted nodes. A placeholder right after an ID only hides
-/// optional metadata, so it is ignored.
+/// Finds the placeholder that `console.log` printed instead of a node. Placeholders right after an
+/// ID are ignored, because they only hide optional metadata.
 fn folded(values: &[ListedValue<'_>]) -> Option<TextRange> {
     let is_known = |at: usize| at > 0 && ids::parse_full(values[at - 1].text).is_some();
     let at = (0..values.len()).find(|&at| is_folded(&values[at]) && !is_known(at))?;

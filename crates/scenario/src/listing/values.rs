@@ -1,8 +1,8 @@
 //! Tokenises a reply into values, regardless of which program printed it.
 //!
-//! redis-cli prints numbered lines, raw lines or JSON, and client libraries print their language's
-//! list syntax. Without the numbering, brackets and quotes, all of these are the same sequence of
-//! values.
+//! redis-cli prints numbered lines, raw lines or JSON, and client libraries use their language's
+//! list syntax. Stripping the numbering, brackets and quotes reduces all of these to the same
+//! sequence of values.
 
 use crate::listing::TextRange;
 use crate::listing::lines::TextLine;

@@ -39,8 +39,8 @@ impl NodeListing {
         self.kind == ListingKind::Nodes
     }
 
-    /// Returns true if the format lists failed masters as if they were healthy, and omits failed
-    /// replicas.
+    /// Returns true if the format hides failures: failed masters look healthy, and failed replicas
+    /// are omitted.
     pub fn hides_failures(&self) -> bool {
         self.kind == ListingKind::Slots
     }

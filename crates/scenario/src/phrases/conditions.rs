@@ -52,7 +52,7 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("NOT owner of slot|slots WORD is|=|==", "$not slot $WORD owner"),
     ("NOT NODE owns|serves|has slot|slots WORD", "$not slot $WORD owner $NODE"),
     ("NOT NODE not own|serve slot|slots WORD", "$not not slot $WORD owner $NODE"),
-    // Auxiliary verbs. `not` moves in front of the verb.
+    // Drop auxiliary verbs, and move `not` in front of the main verb.
     ("SUBJECT do|does|to", "$SUBJECT"),
     ("SUBJECT no longer", "$SUBJECT not"),
     ("SUBJECT still|now", "$SUBJECT"),

@@ -26,7 +26,7 @@ pub struct ExtraStep<'a> {
 pub struct ScriptBuilder {
     /// The plan so far. It must not be run before it is validated.
     pub plan: Plan,
-    /// The nodes, including any addresses that earlier steps move them to.
+    /// The roster, updated with the addresses that earlier steps move nodes to.
     roster: Roster,
     errors: Vec<Diagnostic>,
     /// The indices of the steps that come directly after an invalid step.
@@ -43,8 +43,8 @@ impl ScriptBuilder {
         builder
     }
 
-    /// Appends a generated step. A step that cannot be written as text is an error, so that every
-    /// plan can be saved to a file.
+    /// Appends a generated step. Steps that have no text form are rejected, so that every plan can
+    /// be saved to a file.
     pub fn push(&mut self, step: impl Into<TimedStep>) {
         self.push_timed(step.into());
     }
@@ -90,7 +90,7 @@ impl ScriptBuilder {
     /// Validates the whole script.
     ///
     /// # Errors
-    /// Returns the errors that loading a file with this script would report.
+    /// Fails with the same errors as loading the script from a file.
     pub fn finish(self) -> Result<Plan, Box<Rejected>> {
         let ScriptBuilder { mut plan, errors: mut mistakes, gaps, .. } = self;
         mistakes.extend(validate::check(&plan, &gaps, plan.header.limit, true));

@@ -63,7 +63,7 @@ pub struct Plan {
     pub nodes: Vec<NodePlan>,
     /// The cluster that is already formed when the run starts, if any.
     pub formation: Option<Formation>,
-    /// The masters of the formed cluster, with their slots and replicas.
+    /// The masters of the pre-formed cluster, with their slots and replicas.
     pub masters: Vec<FormedMaster>,
     /// The simulated client workloads.
     pub workloads: Vec<WorkloadPlan>,
@@ -206,7 +206,7 @@ impl PlannedStep {
 /// Validates a parsed file and builds its plan. `errors` holds the errors found during parsing.
 ///
 /// # Errors
-/// Returns the source and all errors, if there are any.
+/// If there are any errors, returns them together with the source.
 pub fn build(
     mut file: ScenarioFile,
     source: Source,

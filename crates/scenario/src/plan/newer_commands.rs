@@ -31,7 +31,8 @@ pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
             }
             let server = format!("{} {}", config.version.product(), config.version);
             if !matches!(step.step, Step::Command(_)) {
-                // A redis-cli step would just print the error reply, but these steps would fail.
+                // An unsupported command only prints an error in a redis-cli step, but it makes
+                // other steps fail.
                 let message = format!("{server} does not support the command `{name}`");
                 let label = format!("only available {since}");
                 errors.push(Diagnostic::new(message, step.span.clone(), label));

@@ -37,9 +37,9 @@ const CLUSTER_ENABLED: &str = "cluster-enabled";
 pub(super) struct Nodes {
     pub(super) roster: Roster,
     pub(super) nodes: Vec<NodePlan>,
-    /// The initially formed cluster and its masters, if any.
+    /// The pre-formed cluster and its masters, if there is one.
     pub(super) formed: Option<Formed>,
-    /// False if an earlier error may have caused nodes to be dropped or to start differently.
+    /// False if nodes may be missing or misconfigured because of an earlier error.
     pub(super) is_complete: bool,
 }
 
@@ -202,8 +202,8 @@ impl Builder<'_, '_> {
         self.reader.report(error.hint(hint));
     }
 
-    /// Distributes the nodes across zones. A master and its replicas have node numbers that are
-    /// `masters` apart, and they are placed in consecutive zones.
+    /// Distributes the nodes across zones, placing each master and its replicas in consecutive
+    /// zones. Node numbers within a shard are `masters` apart.
     fn assign_zones(&mut self, zones: &[Located<String>], span: &ByteSpan, masters: usize) {
         if zones.is_empty() {
             let error =

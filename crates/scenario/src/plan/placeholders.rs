@@ -100,7 +100,7 @@ impl PlaceholderScope<'_> {
         }
     }
 
-    /// Returns the `let` names that refer to nodes.
+    /// Returns the names of the `let` variables that are bound to nodes.
     fn nodes_named(&self) -> impl Iterator<Item = &String> {
         let is_node = |(_, named): &(&String, &BoundValue)| matches!(named, BoundValue::Node(_));
         self.names.iter().filter(is_node).map(|(name, _)| name)

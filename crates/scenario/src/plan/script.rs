@@ -24,8 +24,8 @@ const STEPS_MAX: u64 = 100_000;
 /// The steps that could be parsed.
 pub(super) struct Script {
     pub(super) steps: Vec<PlannedStep>,
-    /// The indices of the steps that come directly after an invalid line, if that line might have
-    /// changed the cluster.
+    /// The indices of the steps that directly follow an invalid line. Lines that could not have
+    /// changed the cluster are ignored.
     pub(super) gaps: Vec<usize>,
 }
 
@@ -49,9 +49,8 @@ pub(super) fn read(
     let steps = block.read(&script.value.steps, false);
     let gap = |line: &usize| steps.iter().position(|step| step.span.start > *line);
     let gaps = block.invalid.iter().map(|line| gap(line).unwrap_or(steps.len())).collect();
-    // If the script is empty because its entries were invalid, the errors have already been
-    // reported. A generated script, which has no span, may be empty because its steps are added
-    // later.
+    // Do not report an empty script if its entries were dropped because of errors. Also allow an
+    // empty generated script (one without a span), since its steps are added later.
     if script.value.steps.is_empty() && !script.span.is_empty() && reader.errors.is_empty() {
         let error = Diagnostic::new(
             "the script has no steps",
@@ -160,9 +159,8 @@ impl StepReader<'_, '_> {
 
     /// Strips shell and redis-cli prompts from a pasted line.
     ///
-    /// Text after a redis-cli prompt is added as input to the previous step, provided that the
-    /// step's session could be connected to the port in the prompt. Otherwise, a new redis-cli step
-    /// is inserted.
+    /// Text after a redis-cli prompt becomes input to the previous step if that session could be
+    /// connected to the prompt's port. Otherwise, a new redis-cli step is inserted.
     fn as_typed(&self, line: Line, steps: &mut Vec<PlannedStep>) -> Result<Line, Diagnostic> {
         let line = step::normalise_line(line)?;
         let Some(prompted) = step::redis_prompt(&line.text) else { return Ok(line) };
@@ -247,7 +245,7 @@ impl StepReader<'_, '_> {
     }
 }
 
-/// Returns the name that a `let` defines, with an example of its value.
+/// Returns the name defined by a `let` step, together with a sample value.
 pub fn defined_name(step: &Step) -> Option<(String, BoundValue)> {
     let Step::Let(name, what) = step else { return None };
     let example = match what {
@@ -288,7 +286,7 @@ fn lines(entries: &[Located<ScriptStep>]) -> Vec<&str> {
     lines.collect()
 }
 
-/// Returns the input in a line that starts with `> `.
+/// Strips the `> ` prefix from an input line.
 fn typed(text: &str) -> String {
     text.strip_prefix("> ").unwrap_or_default().to_owned()
 }

@@ -1,8 +1,8 @@
 //! Handles a `[cluster]` without `formed`, whose nodes are stopped until the script starts them.
 //!
-//! New users expect the cluster to be running already. A script that uses the nodes without
-//! starting any of them would otherwise be invalid, so inferring `formed = true` for such a script
-//! does not change the meaning of any valid scenario.
+//! New users expect the cluster to be running already, so `formed = true` is inferred if a script
+//! uses the nodes without starting any of them. Such a script would otherwise be invalid, so no
+//! valid scenario is affected.
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::ScenarioFile;
@@ -16,8 +16,8 @@ const ASSUMED: &str = "assuming `formed = true`, because the script uses the nod
 const NEVER_FORMED: &str = "the nodes of `[cluster]` are initially stopped and empty, and the script never joins them; \
     set `formed = true` for a running cluster, or `formed = false` to silence this note";
 
-/// Writes `formed = true` into the file if the setting can be inferred, so that later edits to the
-/// script do not change it.
+/// Writes `formed = true` into the file if it can be inferred, so that later edits to the script
+/// cannot change the setting.
 pub(crate) fn make_explicit(file: &mut ScenarioFile, source: Source) {
     if cluster_size(file).is_some() {
         infer(file, source, Vec::new());
@@ -57,7 +57,8 @@ pub(super) fn infer(
     (plan, errors)
 }
 
-/// Returns the number of nodes in a `[cluster]` that has `masters` and no `formed`.
+/// Returns the number of nodes in `[cluster]`, or `None` if `formed` or `nodes` is set or there are
+/// no masters.
 fn cluster_size(file: &ScenarioFile) -> Option<u64> {
     let cluster = &file.cluster.as_ref()?.value;
     let replicas = cluster.replicas_per_master.as_ref().map_or(0, |replicas| replicas.value);

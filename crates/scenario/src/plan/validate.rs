@@ -1,8 +1,7 @@
 //! Static checks on a script: steps past the time limit, conditions that can never hold, and input
 //! that redis-cli never reads.
 //!
-//! Only definite errors are reported. Anything that depends on the course of the run is checked at
-//! run time.
+//! Only definite errors are reported here. Everything else is checked at run time.
 
 mod faults;
 mod prompts;
@@ -95,8 +94,8 @@ pub(super) fn check(
     mistakes
 }
 
-/// Returns true if checking the step requires information about earlier steps beyond the status of
-/// each process.
+/// Returns true if validating the step needs more state from earlier steps than just the process
+/// statuses.
 fn depends_on_history(step: &Step) -> bool {
     step.is_about_workload()
         || matches!(
@@ -107,8 +106,8 @@ fn depends_on_history(step: &Step) -> bool {
 
 const RAISE_LIMIT: &str = "raise `limit` at the top of the file";
 
-/// Returns the latest time at which a step that starts at `begin` can end, based on its explicit
-/// durations.
+/// Returns the latest possible end time of a step that starts at `begin`. Only explicit durations
+/// are counted.
 fn latest_end(step: &Step, begin: Time) -> Time {
     match step {
         Step::Wait(range) => begin + range.high,
@@ -128,11 +127,11 @@ enum KnownStatus {
     /// The process is running. Holds the span of the step that started it, or `None` if it was
     /// already running when the script began.
     Running(Option<ByteSpan>),
-    /// Paused with SIGSTOP by the step at this span.
+    /// Paused with SIGSTOP. Holds the span of the step that paused the process.
     Paused(ByteSpan),
-    /// Terminated by the step at this span.
+    /// Terminated. Holds the span of the step that ended the process.
     Ended(ByteSpan),
-    /// The status depends on the course of the run.
+    /// The status is not known until run time.
     Unknown,
 }
 
@@ -243,7 +242,7 @@ impl ScriptCheck<'_> {
         }
     }
 
-    /// Checks a step that is delayed with `after` while the script continues.
+    /// Checks a step that `after` schedules to run in the background.
     fn later(&mut self, after: Span, step: &PlannedStep) {
         if self.earliest + after > Time::ZERO + self.limit {
             let (at, limit) = (human(Span((self.earliest + after).0)), human(self.limit));
@@ -260,8 +259,8 @@ impl ScriptCheck<'_> {
         }
     }
 
-    /// Marks the state affected by a step as unknown. This is used when the step takes effect, or
-    /// is undone, at an unknown point in the script.
+    /// Marks everything that a step affects as unknown. Used when it is unclear at which point the
+    /// step takes effect or is undone.
     fn mark_unknown(&mut self, step: &PlannedStep) {
         match &step.step {
             Step::Process(_, nodes) if !step.has_names => {
@@ -424,7 +423,7 @@ impl ScriptCheck<'_> {
         self.track_fatal_command(cli.words.iter().chain(typed));
     }
 
-    /// Marks running nodes as unknown if the command could terminate a server.
+    /// Sets the status of all running nodes to `Unknown` if the command could terminate a server.
     fn track_fatal_command(&mut self, mut words: impl Iterator<Item = impl AsRef<str>>) {
         let fatal = |text: &dyn AsRef<str>| {
             let text = text.as_ref().to_ascii_lowercase();
@@ -534,8 +533,8 @@ impl ScriptCheck<'_> {
     }
 }
 
-/// If `action` is invalid for a process with this status, returns the reason and the span of the
-/// step that caused the status.
+/// Checks whether `action` is valid for a process with this status. If not, returns the reason and
+/// the span of the step responsible.
 fn impossible(
     action: ProcessAction,
     status: &KnownStatus,

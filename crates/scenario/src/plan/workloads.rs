@@ -14,7 +14,8 @@ use sim_engine::network::Site;
 use sim_engine::workload::{Library, Pace, Quorum, Settings, Write};
 use sim_store::time::Span;
 
-/// The maximum rate per client, since virtual time has microsecond resolution.
+/// The maximum rate per client. Virtual time has microsecond resolution, so a higher rate is not
+/// possible.
 const RATE_MAX: u32 = 1_000_000;
 /// The maximum number of keys across all clients, which bounds memory use.
 const KEYS_MAX: u64 = 10_000_000;

@@ -39,7 +39,7 @@ pub(super) const NODE_SPECIFIC: [&str; 24] = [
 /// Authentication directives, which are ignored because simulated clients do not authenticate.
 pub(super) const CREDENTIALS: [&str; 3] = ["masterauth", "masteruser", "requirepass"];
 
-/// Values that only later versions accept, for directives that the simulator implements.
+/// Values of supported directives that are only valid in later versions.
 const LATER_VALUES: [(&str, &str); 3] = [
     ("loglevel", "nothing"),
     ("repl-diskless-load", "flush-before-load"),
@@ -54,7 +54,7 @@ pub(super) fn is_name(word: &str) -> bool {
 
 /// Returns the known directive that `name` is probably a typo of.
 pub(super) fn typo_of(name: &str) -> Option<&'static str> {
-    /// A length that exceeds that of every known directive name.
+    /// An upper bound on the length of known directive names.
     const LETTERS_MAX: usize = 50;
     if name.len() > LETTERS_MAX || config::later(name).is_some() {
         return None;

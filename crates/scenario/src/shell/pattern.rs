@@ -13,7 +13,7 @@ pub(super) enum Syntax {
     /// Operators such as `\(`, `\|` and `\+` need a backslash.
     #[default]
     Basic,
-    /// Operators such as `(`, `|` and `+` have no backslash.
+    /// Operators such as `(`, `|` and `+` are written without a backslash.
     Extended,
     /// Every character is a literal.
     Fixed,
@@ -31,7 +31,7 @@ enum Token {
 /// Translates a pattern to `regex_automata` syntax.
 ///
 /// # Errors
-/// Returns a description if the pattern is invalid or unsupported.
+/// Returns an error message if the pattern is invalid or unsupported.
 pub(super) fn translate(pattern: &str, syntax: Syntax) -> Result<String, &'static str> {
     let mut translator = Translator {
         syntax,

@@ -173,7 +173,7 @@ impl Decimal<'_> {
         Decimal { is_negative, whole: &whole[zeros..], fraction }
     }
 
-    /// Returns a key that orders numbers by absolute value.
+    /// Returns a sort key based on the absolute value.
     fn size(&self) -> (usize, &[u8], &[u8]) {
         let zeros = self.fraction.iter().rev().take_while(|&&digit| digit == b'0').count();
         (self.whole.len(), self.whole, &self.fraction[..self.fraction.len() - zeros])

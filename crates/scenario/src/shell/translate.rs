@@ -9,7 +9,7 @@ const OPTIONS: [KnownOption; 2] = [flag('d', "delete"), flag('s', "squeeze-repea
 #[derive(Debug, Clone)]
 pub(super) struct Translate {
     to: Vec<Option<u8>>,
-    /// The bytes for which a run of repeats is collapsed into a single byte (`-s`).
+    /// The bytes whose repeats are squeezed (`-s`).
     squeezed: Vec<u8>,
 }
 
@@ -59,7 +59,8 @@ impl Translate {
     }
 }
 
-/// Expands a set of characters, ranges or a class into bytes.
+/// Expands a `tr` set into bytes. The set is either a character class or a list of characters and
+/// ranges.
 fn set(at: usize, text: &str) -> Result<Vec<u8>, RefusedCommand> {
     let refused = |problem: &str| {
         RefusedCommand::new(at, format!("unsupported set `{text}`: {problem}"), "not simulated")

@@ -22,7 +22,7 @@ macro_rules! argv {
 pub struct TimedStep {
     /// The delay before the step executes. The script does not wait for it.
     pub after: Option<Span>,
-    /// The time after which the step is undone.
+    /// How long the step stays in effect before it is undone.
     pub lasts: Option<Span>,
     /// The step to execute.
     ///

@@ -6,7 +6,7 @@ use crate::phrases::parse_condition;
 use crate::step::Step;
 use crate::words::{Cursor, Line, Word};
 
-/// The maximum number of `and` or `or` words to try, since each one requires another parse attempt.
+/// The maximum number of `and` and `or` split points to try. Each one costs another parse.
 const CONJUNCTIONS_MAX: usize = 32;
 
 type ParseStep = fn(&mut Cursor<'_>) -> Result<Step, Diagnostic>;
@@ -14,8 +14,8 @@ type ParseStep = fn(&mut Cursor<'_>) -> Result<Step, Diagnostic>;
 /// Parses the rest of the line as a single condition. If that fails, parses it as several
 /// conditions that are checked at the same instant.
 ///
-/// `and` can also separate the nodes in a list, so the line is only split at an `and` that follows
-/// a complete condition.
+/// `and` is also used in node lists, so split the line at an `and` only if the text before it is a
+/// complete condition.
 pub(super) fn parse(cursor: &mut Cursor<'_>, parse: ParseStep) -> Result<Step, Diagnostic> {
     let (line, roster) = (cursor.rest_of_line(), cursor.roster());
     let error = match parse_condition(cursor, parse) {

@@ -1,7 +1,7 @@
 //! Redis commands written as steps: `cluster info`, `on 7003 cluster failover`.
 //!
-//! Such a step runs redis-cli. The server address is only filled in when the step executes, because
-//! nodes can move and the first running node can change.
+//! These steps run redis-cli. The server address is resolved at run time, because nodes can move
+//! and the first running node can change.
 
 use std::net::SocketAddr;
 
@@ -14,7 +14,7 @@ use sim_engine::network::NodeNo;
 use sim_node::clients::command;
 use sim_store::resp::args;
 
-/// Commands that have no fixed key positions, but that any node can answer or redirect.
+/// Commands without fixed key positions that can still be sent to any node.
 const ROUTED: [&str; 5] = ["eval", "evalsha", "fcall", "publish", "xread"];
 
 /// Returns true if `word` is a command in any supported Redis version, ignoring case.
@@ -44,7 +44,8 @@ pub(super) fn on_node(cursor: &mut Cursor<'_>, on: &Word) -> Result<Step, Diagno
     redis_cli(cursor, name, Some(node), &[])
 }
 
-/// Parses a bare Redis command. Only commands that any node can answer or redirect are accepted.
+/// Parses a Redis command with no target node. The command must be one that any node can answer or
+/// redirect.
 pub(super) fn on_any_node(cursor: &mut Cursor<'_>, name: &Word) -> Result<Step, Diagnostic> {
     let words = args(cursor.ahead().iter().map(|word| &word.text));
     let has_keys = command::spec_of(&words)

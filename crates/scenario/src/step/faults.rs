@@ -157,7 +157,7 @@ pub(super) fn slow(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     Ok(each(&nodes, |node| Fault::SlowDisk(node, takes)))
 }
 
-/// Returns true if the next word is a duration, or a final number that lacks its unit.
+/// Returns true if the next word is a duration, or a trailing number with no unit.
 fn ends_in_duration(cursor: &Cursor<'_>) -> bool {
     let Some(Word { text, .. }) = cursor.peek() else { return false };
     let begins = text.starts_with(|c: char| c.is_ascii_digit());

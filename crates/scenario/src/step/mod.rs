@@ -19,9 +19,9 @@
 //! 6. **Tests and manual.** Add the step to the round-trip test in `step/text/tests`, and document
 //!    it in `docs/scenario.md`.
 //!
-//! The compiler reports a missing variant in the writer, the validator, the interpreter and the
-//! shrinker. It does not report one in `unsupported.rs` or in predicates such as
-//! `Step::is_assertion`, which have a default arm.
+//! The compiler will flag missing match arms in the writer, the validator, the interpreter and the
+//! shrinker. Check `unsupported.rs` and predicates such as `Step::is_assertion` by hand, because
+//! they use wildcard arms.
 
 mod build;
 mod client;
@@ -95,11 +95,11 @@ pub enum Step {
     Expect(Condition),
     /// Sends a command, and fails the run if the reply is an error.
     Send(ClientQuery),
-    /// Sends a command, and fails the run unless the reply passes the assertion.
+    /// Sends a command and asserts on the reply.
     ExpectReply(ClientQuery),
     /// Repeats a command until the reply passes the assertion, with an optional timeout.
     WaitReply(ClientQuery, Option<Span>),
-    /// Connects subscribers that stay connected and collect messages.
+    /// Starts long-lived subscribers that collect messages.
     Listen(ClientQuery),
     /// Fails the run unless all subscribers have received this text.
     ExpectHeard(String),
@@ -108,11 +108,11 @@ pub enum Step {
     StartWorkload(String),
     /// Stops a workload and reports which of its writes survived.
     StopWorkload(String),
-    /// Fails the run unless a workload counter passes the comparison.
+    /// Asserts on a workload counter.
     ExpectWorkload(String, WorkloadAssertion),
     /// Fails the run if any of these invariants has been violated so far.
     ExpectInvariants(Vec<Invariant>),
-    /// Changes the version that these nodes run after their next start.
+    /// Upgrades these nodes. The new version takes effect the next time they start.
     Upgrade(Vec<NodeNo>, Version),
     /// Binds a name to a node, a number or a node ID.
     Let(String, LetValue),
@@ -120,7 +120,7 @@ pub enum Step {
     Log(Vec<NodeNo>),
     /// Prints a comment.
     Note(String),
-    /// Pauses a lesson to ask its question.
+    /// Pauses a lesson and asks the user a question.
     Ask,
 }
 
@@ -151,7 +151,7 @@ impl Step {
         }
     }
 
-    /// Returns true if the step names a workload.
+    /// Returns true if the step refers to a workload.
     #[must_use]
     pub fn is_about_workload(&self) -> bool {
         matches!(self, Step::StartWorkload(_) | Step::StopWorkload(_) | Step::ExpectWorkload(..))
@@ -182,7 +182,7 @@ pub enum Entry {
         at: Option<Time>,
         /// The delay given by `after DURATION`. The script continues in the meantime.
         after: Option<Span>,
-        /// The time after which the fault is undone, given by `for DURATION`.
+        /// How long the fault lasts, from `for DURATION`.
         lasts: Option<Span>,
         /// The offset in the line at which the step starts, after any `at` and `after`.
         begin: usize,
@@ -269,7 +269,7 @@ pub fn parse(line: &Line, context: Context<'_>) -> Result<Entry, Diagnostic> {
     parse_with_note(line, context).map(|(entry, _)| entry)
 }
 
-/// Parses a line of the script, and also returns a note for the user if the line needs one.
+/// Parses a script line. Also returns an optional note for the user.
 pub(crate) fn parse_with_note(
     line: &Line,
     context: Context<'_>,
@@ -317,8 +317,8 @@ fn is_shell_command(line: &Line) -> bool {
     from_verb(&line.text).next().is_some_and(|verb| VERBS.contains(&verb) || is_direct(verb))
 }
 
-/// Returns true if a step that begins with this word is a Redis command. Step verbs and shell
-/// commands take precedence over Redis commands with the same name.
+/// Returns true if `word` should be parsed as a Redis command. Step verbs and shell commands take
+/// precedence over Redis commands with the same name.
 fn is_direct(word: &str) -> bool {
     !verbs().any(|verb| verb == word) && shell::hint_for(word).is_none() && is_redis_command(word)
 }
@@ -351,8 +351,8 @@ pub fn canonical_verb(text: &str) -> Option<String> {
     Some(if verb == "on" || is_direct(verb) { "redis-cli" } else { verb }.to_owned())
 }
 
-/// Splits a comment step into its time prefix, its verb and its text. The text is returned as a
-/// single word, and quotes in it have no special meaning. Returns `None` for other steps.
+/// Splits a comment step into its time prefix, verb and text. The text is kept as a single word,
+/// with no quote handling. Returns `None` for other steps.
 fn comment_words(line: &Line) -> Option<Vec<Word>> {
     let mut rest = line.text.trim_start();
     let mut words = Vec::new();

@@ -31,7 +31,7 @@ pub enum Selector {
     AnyReplica,
     /// The master that considers itself the owner of this slot.
     OwnerOf(Slot),
-    /// A random node that reports this node as its master.
+    /// A random replica of the given node, based on what the replicas report.
     ReplicaOf(NodeNo),
     /// The node that this replica reports as its master.
     MasterOf(NodeNo),

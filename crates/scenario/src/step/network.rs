@@ -200,8 +200,8 @@ pub(super) fn heal(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     Ok(Step::Disturb(vec![Fault::Mend(path_list(cursor)?)]))
 }
 
-/// Returns the last word of the line if it starts with a digit and does not name a node. Such a
-/// word is either the value that follows a node list or an unknown node.
+/// Returns the last word of the line if it starts with a digit and is not a known node. It could be
+/// either a trailing value or a mistyped node.
 pub(super) fn number_at_end<'a>(cursor: &Cursor<'a>) -> Option<&'a str> {
     let last = cursor.ahead().last()?.text.as_str();
     let is_number = last.starts_with(|c: char| c.is_ascii_digit()) && !last.contains(':');
@@ -209,8 +209,8 @@ pub(super) fn number_at_end<'a>(cursor: &Cursor<'a>) -> Option<&'a str> {
     (is_number && is_unknown).then_some(last)
 }
 
-/// Parses the value after a list of nodes. A bare number that resembles a port gets a special
-/// error, since it could be a value without a unit or a misspelt node.
+/// Parses the value that follows a node list. A bare number that looks like a port gets its own
+/// error message, since it could be either a mistyped node or a value with a missing unit.
 pub(super) fn value_after_nodes<T>(
     cursor: &mut Cursor<'_>,
     what: &str,

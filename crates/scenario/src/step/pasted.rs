@@ -23,11 +23,11 @@ pub struct RedisPrompt {
     pub address: Option<(String, u16)>,
     /// The range of the prompt within the line.
     pub prompt: ByteSpan,
-    /// The offset in the line at which the input starts.
+    /// The start offset of the input within the line.
     pub typed: usize,
 }
 
-/// Normalises a pasted line and rewrites it to the canonical wording of its step.
+/// Cleans up a pasted line and rewrites it in canonical form.
 ///
 /// # Errors
 /// Fails if a typographic quote is not closed.

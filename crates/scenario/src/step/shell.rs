@@ -1,9 +1,9 @@
 //! Shell syntax in steps. Pipes to programs such as `grep` are simulated, and all other shell
 //! features are rejected with a hint.
 //!
-//! Keys often contain characters such as `|` and `;`, so these characters are treated as literals
-//! inside a word. They are only operators at the start or end of a word, or before a program name.
-//! An unquoted `$NAME` is always a variable.
+//! Keys often contain characters such as `|` and `;`, so these are literal inside a word. They only
+//! act as operators at the start or end of a word, or before a program name. An unquoted `$NAME` is
+//! always a variable.
 
 use crate::diagnostic::Diagnostic;
 use crate::shell::{Filter, PROGRAMS, RefusedCommand};
@@ -11,7 +11,7 @@ use crate::source::ByteSpan;
 use crate::suggest;
 use crate::words::{Line, Word};
 
-/// A command and the programs that its output is piped through.
+/// A command and the filters that its output is piped through.
 #[derive(Debug)]
 pub(super) struct Pipeline {
     pub(super) command: Line,
@@ -41,7 +41,7 @@ const OTHERS: [&str; 18] = [
     "rev",
 ];
 
-/// Unsupported shell operators, each with the error label and the hint to report for it.
+/// Unsupported shell operators, as `(operator, error label, hint)`.
 const REFUSED: [(&str, &str, &str); 10] = [
     ("&&", "command lists are not supported", SEPARATE),
     ("||", "command lists are not supported", SEPARATE),

@@ -47,20 +47,20 @@ pub struct RedisCli {
     pub filters: Vec<Filter>,
 }
 
-/// The way in which a redis-cli step runs.
+/// The execution mode of a redis-cli step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CliRunMode {
     /// Runs to completion.
     Whole,
-    /// Runs until it has sent this many requests, and is then killed.
+    /// Kills redis-cli after it has sent this many requests.
     Aborted(NonZeroU32),
     /// Runs in the background. The script continues once all input has been typed.
     Background,
-    /// Runs to completion next to this node, so that redis-cli is always on the node's side of a
-    /// partition.
+    /// Runs alongside the given node, so that redis-cli is always on the same side of a partition.
     Beside(NodeNo),
-    /// Runs a bare Redis command to completion. When the step executes, redis-cli is
-    /// [connected](RedisCli::connected_to) to this node, or to the first running node.
+    /// Runs a plain Redis command and waits for it to finish. redis-cli
+    /// [connects](RedisCli::connected_to) to the given node, or to the first running node if none
+    /// is given.
     Direct(Option<NodeNo>),
 }
 
@@ -131,7 +131,7 @@ pub struct TypedLine {
     pub span: ByteSpan,
 }
 
-/// A node's file that `cat` prints.
+/// The file to print in a `cat` step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShownFile {
     pub node: NodeNo,
@@ -268,7 +268,7 @@ fn check_mode(words: &[Word]) -> Result<(), Diagnostic> {
     ))
 }
 
-/// Rejects ports and addresses that are never used by any node, since they are almost certainly
+/// Rejects ports and addresses that do not belong to any node, since they are almost certainly
 /// typos.
 fn check_addresses(words: &[Word], roster: &Roster) -> Result<(), Diagnostic> {
     let texts: Vec<&str> = words.iter().map(|word| word.text.as_str()).collect();
@@ -328,7 +328,7 @@ pub(crate) fn not_modelled(name: &str, span: ByteSpan) -> Diagnostic {
     Diagnostic::new(format!("`{name}` is not modelled"), span, label)
 }
 
-/// The positions of notable arguments on a redis-cli command line.
+/// The indices of the port and the command in a redis-cli command line.
 pub(super) struct ClientOptions {
     /// The index of the value of `-p`.
     pub(super) port: Option<usize>,
@@ -349,7 +349,7 @@ pub(super) fn option_places(words: &[&str]) -> Vec<usize> {
             at += if WITH_VALUE.contains(word) { 2 } else { 1 };
             continue;
         }
-        // The words after `--cluster call ADDRESS` are a Redis command too.
+        // Everything after `--cluster call ADDRESS` is also a Redis command.
         let is_call = words[..at].contains(&"call") && operands == 2;
         if !words[..at].contains(&"--cluster") || is_call {
             break;

@@ -23,8 +23,8 @@ impl Cursor<'_> {
         Ok(nodes.into_iter().map(|(node, _)| node).collect())
     }
 
-    /// Consumes `7000`, `7000,7001`, `zone NAME` or `host NAME`, and returns each node with the
-    /// span that names it.
+    /// Consumes `7000`, `7000,7001`, `zone NAME` or `host NAME`, and returns each node with its
+    /// source span.
     ///
     /// # Errors
     /// Fails if a node, zone or host is unknown.
@@ -86,8 +86,8 @@ impl Cursor<'_> {
         first.is_some_and(|name| self.roster.find(name).is_ok())
     }
 
-    /// Checks that no node in `now` is already in `before`. The check is skipped if placeholders
-    /// were replaced with sample values, since two placeholders may have the same sample value.
+    /// Checks that `now` and `before` have no nodes in common. The check is skipped for lines with
+    /// sample values, since two placeholders may get the same value.
     ///
     /// # Errors
     /// Fails at the first duplicate.

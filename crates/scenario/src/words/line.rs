@@ -39,9 +39,9 @@ pub struct Word {
 /// The rules for backslashes inside double quotes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Escapes {
-    /// As in redis-cli, where `\n` is a newline.
+    /// redis-cli rules: `\n` is a newline.
     RedisCli,
-    /// As in a POSIX shell, where a backslash only escapes special characters.
+    /// POSIX shell rules: a backslash only escapes special characters.
     Shell,
 }
 
@@ -50,7 +50,7 @@ impl Line {
     #[must_use]
     pub fn new(text: String, span: ByteSpan, source: &Source) -> Line {
         let places = places(&text, source.text(&span), span.start);
-        // If the text cannot be mapped to the source, every word points at the whole string.
+        // If the text cannot be mapped to the source, fall back to the span of the whole string.
         let places = places.unwrap_or_else(|| vec![span.start; text.len() + 1]);
         Line { text, span, offsets: places, literal_braces: Vec::new(), is_example: false }
     }
@@ -62,8 +62,8 @@ impl Line {
         Line { literal_braces: meant, ..Line::new(text, span, source) }
     }
 
-    /// Like [`Line::expanded`], for placeholders that were replaced with sample values. Different
-    /// placeholders may then name the same node.
+    /// Like [`Line::expanded`], but for text in which the placeholders were replaced with sample
+    /// values. In such a line, two placeholders may resolve to the same node.
     #[must_use]
     pub fn example(expanded: Expanded, span: ByteSpan, source: &Source) -> Line {
         Line { is_example: true, ..Line::expanded(expanded, span, source) }
@@ -82,8 +82,8 @@ impl Line {
         self.source_span(0..self.text.len())
     }
 
-    /// Replaces a range of the text. The new text maps to the source position at which the range
-    /// started.
+    /// Replaces a range of the text. The new text maps to the source position of the start of the
+    /// range.
     pub fn replace(&mut self, range: ByteSpan, with: &str) {
         let offset = self.offsets[range.start];
         self.offsets.splice(range.clone(), std::iter::repeat_n(offset, with.len()));
@@ -106,7 +106,7 @@ impl Line {
         }
     }
 
-    /// Creates synthetic text whose source position is offset `at` of this line.
+    /// Creates a line of synthetic text that maps to offset `at` in this line.
     pub(crate) fn inserted(&self, at: usize, text: &str) -> Line {
         let mut line = self.part(at..at);
         line.replace(0..0, text);
@@ -264,7 +264,7 @@ fn escape_len(escape: &str) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// Splits a TOML string into words, and returns them with the source text of each.
+    /// Splits a TOML string into words. Returns the parsed words and their source text.
     fn words(raw: &str) -> (Vec<String>, Vec<String>) {
         let source = Source::new("a.toml", format!("x = {raw}"));
         let table: toml::Table = source.file().text.parse().unwrap();

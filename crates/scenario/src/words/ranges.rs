@@ -51,7 +51,7 @@ fn range(word: &Word) -> Result<Option<(u16, u16, usize)>, Diagnostic> {
     }
 }
 
-/// Returns the contents of the first pair of braces that has the syntax of a range.
+/// Finds the first brace range, such as `{1..4}`, and returns the text inside the braces.
 fn find_range(word: &Word) -> Option<&str> {
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let opens = word.text.match_indices('{').filter(|(at, _)| !word.meant.contains(at));

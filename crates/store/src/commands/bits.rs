@@ -44,8 +44,8 @@ pub(super) fn set_bit(bytes: &mut [u8], at: usize, on: bool) {
     }
 }
 
-/// Pads the key's string with zeros until it includes `last_bit`. Returns the string, and a flag
-/// that is true if the string was already long enough.
+/// Zero-pads the string at `key` so that it includes `last_bit`. Returns the string and whether it
+/// was already long enough.
 pub(super) fn grow_to_bit<'c>(
     db: &'c mut Db<'_>,
     key: Key<'_>,

@@ -51,7 +51,7 @@ pub struct GroupReader {
     pub no_ack: bool,
 }
 
-/// A pop from the first non-empty list among `keys`.
+/// A request to pop from the first non-empty list in `keys`.
 #[derive(Debug, Clone)]
 pub struct ListPop {
     /// The deadline, or `None` to block forever.
@@ -64,7 +64,7 @@ pub struct ListPop {
     pub count: Option<usize>,
 }
 
-/// A pop from the first non-empty sorted set among `keys`.
+/// A request to pop from the first non-empty sorted set in `keys`.
 #[derive(Debug, Clone)]
 pub struct SortedSetPop {
     /// The deadline, or `None` to block forever.
@@ -96,8 +96,8 @@ impl Db<'_> {
         deadline(number::millis_of_seconds(self.arg(at)).ok_or(invalid)?, self.now)
     }
 
-    /// Blocks the client. Inside a transaction, where blocking is not allowed, returns the
-    /// `nothing` reply instead.
+    /// Blocks the client, or replies with `nothing` if blocking is not allowed, such as inside a
+    /// transaction.
     pub(super) fn block(&self, wait: KeyWait, nothing: Reply) -> BlockingOutcome {
         if self.server.may_block() {
             BlockingOutcome::Blocked(wait)

@@ -18,9 +18,9 @@ pub trait DbHost {
     fn keys_mut(&mut self) -> &mut Keyspace;
     /// Looks up a key for reading, and counts a hit or a miss.
     fn look_up(&mut self, key: Key<'_>) -> Option<&StoredValue>;
-    /// Returns true if the key has expired. A master also deletes it.
+    /// Returns true if the key has expired. On a master, this also deletes the key.
     fn expire_if_needed(&mut self, key: Key<'_>) -> bool;
-    /// Returns the slots whose keys KEYS, SCAN, RANDOMKEY and DBSIZE must skip.
+    /// Returns the slots that are hidden from KEYS, SCAN, RANDOMKEY and DBSIZE.
     fn hidden_slots(&self) -> SlotSet;
 
     /// Notifies the clients that are watching, tracking or blocked on the key, and adds `changes`
@@ -37,7 +37,7 @@ pub trait DbHost {
     fn reserve(&mut self, bytes: u64) -> Result<(), CommandError>;
     /// Checks that a temporary buffer or a reply fits into the memory budget.
     fn check_buffer(&mut self, bytes: u64) -> Result<(), CommandError>;
-    /// Charges the calling script's budget for work that is equivalent to allocating `bytes` bytes.
+    /// Charges the calling script for the equivalent of a `bytes`-byte allocation.
     fn note_work(&mut self, bytes: u64);
     /// Returns the random number generator for commands such as SPOP.
     fn rng(&mut self) -> &mut Stream;
@@ -50,7 +50,7 @@ pub trait DbHost {
     fn is_from_master(&self) -> bool;
     /// Returns true if a command may only access keys in one slot of database 0.
     fn is_sharded(&self) -> bool;
-    /// Returns false inside a transaction or a script.
+    /// Returns true if the command may block. Blocking is not allowed in transactions or scripts.
     fn may_block(&self) -> bool;
 
     /// Returns the reply to the HELP subcommand.
@@ -220,9 +220,9 @@ impl<'a> Db<'a> {
         reply
     }
 
-    /// Reserves the memory needed to assign stream entries to a consumer. Each entry is added to
-    /// the pending list and propagated as an XCLAIM command, which requires copies of the key,
-    /// group and consumer names.
+    /// Reserves memory for assigning stream entries to a consumer. Each entry is added to the
+    /// pending list and propagated as an XCLAIM, so it needs its own copies of the key, group and
+    /// consumer names.
     pub(super) fn reserve_claims(
         &mut self,
         entries: usize,

@@ -30,7 +30,7 @@ impl CommandError {
     );
     /// An argument is not a floating-point number.
     pub const NOT_A_FLOAT: CommandError = CommandError::fixed("ERR value is not a valid float");
-    /// A count is negative.
+    /// The error for a negative count.
     pub const NOT_POSITIVE: CommandError =
         CommandError::fixed("ERR value is out of range, must be positive");
     /// The key holds another data type.

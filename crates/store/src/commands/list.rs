@@ -265,7 +265,7 @@ pub fn lrem(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(to_remove.len() as i64))
 }
 
-/// Implements RPOPLPUSH, and the part shared by LMOVE and BLMOVE.
+/// Implements RPOPLPUSH and the core of LMOVE and BLMOVE.
 pub fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResult {
     let (source, target) = (db.key(1), db.key(2));
     if write(db, source)?.is_none() {

@@ -1,4 +1,4 @@
-//! Pops that take several lists or may block: BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, LMPOP and BLMPOP.
+//! Blocking and multi-key list pops: BLPOP, BRPOP, BLMOVE, BRPOPLPUSH, LMPOP and BLMPOP.
 
 use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, ListPop};
 use crate::commands::list::{self, List, ListEnd};

@@ -41,8 +41,8 @@ impl SampleArgs {
 }
 
 impl Db<'_> {
-    /// Picks random indices into the collection stored at the command's key, which has `len`
-    /// elements. Indices may repeat if the count is negative.
+    /// Picks random indices into a collection of `len` elements. Indices may repeat if the count is
+    /// negative.
     pub(super) fn sample_indices(
         &mut self,
         len: usize,

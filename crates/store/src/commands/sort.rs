@@ -105,7 +105,7 @@ fn check_slot(db: &Db<'_>, option: &str, pattern: &[u8]) -> Result<(), CommandEr
     )))
 }
 
-/// Returns the slot of a pattern whose hash tag comes before the `*`.
+/// Returns the slot that a pattern hashes to, or `None` unless it has a hash tag before the `*`.
 fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
     let star = pattern.iter().position(|byte| *byte == b'*').unwrap_or(pattern.len());
     let open = pattern[..star].iter().position(|byte| *byte == b'{')?;
@@ -113,8 +113,8 @@ fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
     (length > 0).then(|| Slot::of_key(&pattern[..star]))
 }
 
-/// Substitutes `element` into a pattern and returns that string, or the hash field named after
-/// `->`. The pattern `#` returns the element itself.
+/// Substitutes `element` into a pattern and looks up the resulting key. Returns the key's string
+/// value, or a hash field if the pattern contains `->`. The pattern `#` returns the element itself.
 fn look_up(db: &mut Db<'_>, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
     if pattern == b"#" {
         return Some(element.to_vec());
@@ -195,7 +195,7 @@ pub fn sort(db: &mut Db<'_>) -> CommandResult {
     let mut found = elements(db, options.keeps_order() && options.descending)?;
     let is_set = matches!(db.keys().get(db.key(1)).map(|it| &it.value), Some(Value::Set(_)));
     if options.keeps_order() && is_set && options.target.is_some() {
-        // Set order is unspecified, so sort anyway to store the same list on replicas.
+        // Set order is unspecified, so force a sort to make sure that replicas store the same list.
         (options.by, options.alpha) = (None, true);
     }
     if !options.keeps_order() {

@@ -125,9 +125,8 @@ pub fn set(db: &mut Db<'_>) -> CommandResult {
     Ok(reply)
 }
 
-/// Propagates a SET command with its TTL in milliseconds. Before Redis 7, a relative TTL is not
-/// converted to an absolute time, so the TTL on a replica starts when the replica receives the
-/// command.
+/// Propagates a SET command with its TTL in milliseconds. Before Redis 7, relative TTLs are
+/// propagated as is, so a replica only starts the countdown when it receives the command.
 fn propagate_set(db: &mut Db<'_>, key: &[u8], value: &[u8], expiry: Expiry, deadline: Millis) {
     let (keyword, number) = match expiry {
         Expiry::At { unit, .. } if unit.is_absolute => ("PXAT", deadline),

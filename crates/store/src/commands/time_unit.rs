@@ -21,7 +21,7 @@ impl TimeUnit {
     /// A Unix time in milliseconds.
     pub const PXAT: TimeUnit = TimeUnit { millis: 1, is_absolute: true };
 
-    /// Returns the unit of an option, ignoring case.
+    /// Parses EX, PX, EXAT or PXAT, ignoring case.
     pub(super) fn named(word: &[u8]) -> Option<TimeUnit> {
         let units =
             [("ex", Self::EX), ("px", Self::PX), ("exat", Self::EXAT), ("pxat", Self::PXAT)];
@@ -30,7 +30,7 @@ impl TimeUnit {
             .find_map(|(name, unit)| word.eq_ignore_ascii_case(name.as_bytes()).then_some(unit))
     }
 
-    /// Returns the time that the argument is relative to.
+    /// Returns the base time: the Unix epoch for an absolute argument, or `now` for a relative one.
     pub(super) fn origin(self, now: Millis) -> Millis {
         if self.is_absolute { Millis(0) } else { now }
     }

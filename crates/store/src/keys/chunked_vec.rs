@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// A chunk is split in half when it reaches this length.
 const CHUNK_LEN: usize = 512;
 
-/// A sequence whose order is maintained by the caller.
+/// A sorted sequence. The caller is responsible for keeping it in order.
 #[derive(Clone)]
 pub struct ChunkedVec<T> {
     /// No chunk is empty.

@@ -25,7 +25,7 @@ impl Digest {
         self.0 = Sha1::from(self.0).digest().bytes();
     }
 
-    /// Adds a name-value pair, independently of its position among other pairs.
+    /// Adds a name-value pair. The order of the pairs does not affect the digest.
     fn add_pair(&mut self, name: &[u8], value: impl AsRef<[u8]>) {
         let mut pair = Digest::default();
         pair.mix(name);
@@ -69,7 +69,8 @@ fn type_number(value: &Value) -> u32 {
     }
 }
 
-/// Returns the digest of a value and of whether it has a TTL. A missing key gives all zeros.
+/// Returns the digest of an entry, or all zeros for a missing key. The digest covers the value and
+/// the presence of a TTL.
 #[must_use]
 pub fn of_entry(entry: Option<&StoredValue>) -> Digest {
     let mut digest = Digest::default();
@@ -103,7 +104,7 @@ impl fmt::Display for Digest {
     }
 }
 
-/// Returns the SHA-1 digest by which EVALSHA names a script.
+/// Returns the SHA-1 digest of a script, as used by EVALSHA.
 #[must_use]
 pub fn of_script(text: &[u8]) -> String {
     sha1_smol::Sha1::from(text).digest().to_string()

@@ -12,7 +12,7 @@ use crate::time::Span;
 /// A snapshot of the keyspace, with the size and layout of its RDB file.
 #[derive(Debug, Clone)]
 pub struct Dump {
-    /// The keys, including the save time and the replication position.
+    /// The keyspace, which also holds the save time and the replication position.
     pub keys: Keyspace,
     /// The master's migrating and importing slots, if the file includes them.
     pub open_slots: OpenSlots,
@@ -39,8 +39,8 @@ pub struct DumpOffset {
 
 /// The number of bytes that the child process buffers before writing.
 const BLOCK_BYTES: u64 = 16 << 10;
-/// The size of one part of a snapshot. While loading, the server handles client requests after each
-/// part (`loading-process-events-interval-bytes`).
+/// The size of a snapshot part. While loading, the server handles client requests between parts
+/// (`loading-process-events-interval-bytes`).
 const PART_BYTES: u64 = 2 << 20;
 /// The throughput for writing, sending or loading an RDB file, in bytes per microsecond.
 const BYTES_PER_MICRO: u64 = 100;
@@ -84,20 +84,20 @@ impl Dump {
         self.end().bytes
     }
 
-    /// Returns the size without the replication fields, as used for an AOF preamble.
+    /// Returns the size as an AOF preamble, which omits the replication fields.
     #[must_use]
     pub fn bytes_of_keys(&self) -> u64 {
         self.bytes() - replication_bytes(&self.keys)
     }
 
-    /// Returns the position at which each part ends. The last position is the end of the file.
+    /// Returns the end offset of each part. The last offset is the end of the file.
     #[must_use]
     pub fn marks(&self) -> &[DumpOffset] {
         &self.marks
     }
 
-    /// Returns the position at which the first block written by the child process ends. If the file
-    /// is smaller than one block, returns the end of the file.
+    /// Returns the end offset of the first block that the child process writes, or the end of the
+    /// file if it is smaller than one block.
     #[must_use]
     pub fn first_block(&self) -> DumpOffset {
         let mut block = DumpOffset { bytes: self.end().bytes.min(EMPTY_BYTES), keys: 0 };
@@ -115,7 +115,7 @@ impl Dump {
         self.marks.last().copied().unwrap_or(DumpOffset { bytes: EMPTY_BYTES, keys: 0 })
     }
 
-    /// Returns the start of a part.
+    /// Returns the start offset of a part.
     #[must_use]
     pub fn part_begins(&self, part: usize) -> DumpOffset {
         let before = part.checked_sub(1).and_then(|before| self.marks.get(before));
@@ -152,8 +152,8 @@ fn head_bytes(keys: &Keyspace) -> u64 {
     libraries + 2 + 1 + rdb::length_bytes(keys.len()) + rdb::length_bytes(keys.expiring())
 }
 
-/// Splits a file into parts. `head` is the size of the file without its keys, in bytes. String
-/// sizes are computed without compression.
+/// Splits a file into parts, assuming that strings are not compressed. `head` is the number of
+/// bytes in the file excluding the keys.
 fn marks(keys: &Keyspace, head: u64) -> Vec<DumpOffset> {
     let mut marks = Vec::new();
     let mut at = DumpOffset { bytes: head, keys: 0 };

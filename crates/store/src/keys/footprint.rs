@@ -1,7 +1,7 @@
 //! Logical sizes for the memory budget.
 //!
-//! A size depends only on the content, never on the allocator or the platform. Copies count in full even while they
-//! share their storage, because any write can separate them.
+//! Sizes depend only on the content, never on the allocator or the platform. Copy-on-write clones
+//! are counted at full size, because any write can force a real copy.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub const ELEMENT_BYTES: u64 = 64;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MemoryTally {
     pub bytes: u64,
-    /// The number of objects visited, which measures the cost of the count itself.
+    /// The number of objects visited. This indicates how expensive the traversal was.
     pub objects: u64,
 }
 
@@ -141,11 +141,11 @@ impl Footprint for Value {
     }
 }
 
-/// Strings up to this length keep the allocator's usual spare capacity.
+/// Strings up to this length use the default `Vec` growth strategy.
 const SMALL_STRING: usize = 1 << 12;
 
-/// Makes room for a string to reach `length`. A large string grows by an eighth instead of doubling, so that its
-/// allocation stays close to its logical size.
+/// Reserves capacity for `length` bytes. Large strings grow by 12.5% instead of doubling, which
+/// keeps the allocation close to the logical size.
 pub fn make_room(string: &mut Vec<u8>, length: usize) {
     if length > string.capacity().max(SMALL_STRING) {
         string.reserve_exact(length.max(string.len() + string.len() / 8) - string.len());

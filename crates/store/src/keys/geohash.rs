@@ -53,7 +53,7 @@ impl GeoPoint {
         const LETTERS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
         let bits = GeoCell::of(self, 90.0, STEPS).bits();
         let letters = (1..=10).map(|number| bits >> (2 * STEPS - 5 * number) & 0x1f);
-        // 52 bits only fill ten characters, so the eleventh is always zero.
+        // The 52-bit hash only covers ten full characters, so the eleventh is always zero.
         letters.chain([0]).map(|letter| char::from(LETTERS[letter as usize])).collect()
     }
 
@@ -67,7 +67,8 @@ impl GeoPoint {
         2.0 * EARTH_RADIUS * a.sqrt().asin()
     }
 
-    /// Returns the distance to `other` if it lies within `shape` centred on this point.
+    /// Returns the distance to `other`, or `None` if it is outside `shape`. The shape is centred on
+    /// this point.
     #[must_use]
     pub fn distance_within(self, shape: GeoShape, other: GeoPoint) -> Option<f64> {
         let distance = self.distance(other);

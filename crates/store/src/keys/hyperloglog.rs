@@ -9,7 +9,7 @@ use std::iter::repeat_n;
 const REGISTERS: usize = 1 << REGISTER_BITS;
 /// The number of hash bits that select the register.
 const REGISTER_BITS: u32 = 14;
-/// The number of hash bits used to count zeros.
+/// The number of hash bits that are scanned for trailing zeros.
 const PATTERN_BITS: usize = 50;
 const HEADER_BYTES: usize = 16;
 const MAGIC: &[u8] = b"HYLL";
@@ -20,7 +20,7 @@ const SPARSE_BYTES: usize = 3_000;
 const SPARSE_VALUE: u8 = 32;
 /// The maximum length of a run of non-zero registers.
 const SPARSE_RUN: usize = 4;
-/// The bit that is set in the last byte of the cached cardinality when the cache is stale.
+/// The stale flag, stored in the last byte of the cached cardinality.
 const CACHE_STALE: u8 = 0x80;
 
 /// A run of consecutive registers with the same value.

@@ -48,7 +48,7 @@ impl Libraries {
     /// Inserts a library, replacing any library with the same name.
     ///
     /// # Errors
-    /// If another library already defines one of the functions, returns the name of that function.
+    /// Fails with the function's name if another library already defines it.
     pub fn insert(&mut self, name: String, library: Library) -> Result<(), String> {
         let before = self.0.remove(&name);
         let taken = library.functions.iter().find(|function| self.find(&function.name).is_some());

@@ -11,7 +11,8 @@ const CHUNK_LEN: usize = 128;
 
 #[derive(Clone, Default)]
 pub struct List {
-    /// No chunk is empty, and all but the first and last are full, so indexing takes constant time.
+    /// Chunks are never empty, and only the first and last can be partly filled. This makes
+    /// indexing O(1).
     chunks: VecDeque<Arc<VecDeque<Vec<u8>>>>,
 }
 

@@ -65,7 +65,7 @@ impl<T: PartialOrd + Copy> RangeBound<T> {
         }
     }
 
-    /// Returns true if the value is within this upper bound.
+    /// Returns true if the value satisfies this upper bound.
     fn reaches(self, it: T) -> bool {
         match self {
             RangeBound::Front => false,

@@ -8,7 +8,7 @@ use crate::keys::stream_group::StreamGroup;
 
 /// The maximum number of entries in a node (`stream-node-max-entries`).
 pub(crate) const NODE_ITEMS: usize = 100;
-/// The size at which a node stops accepting entries (`stream-node-max-bytes`).
+/// The maximum size of a stream node in bytes (`stream-node-max-bytes`).
 const NODE_BYTES: usize = 4_096;
 
 /// A stream entry ID: a timestamp in milliseconds and a sequence number.
@@ -84,8 +84,8 @@ pub struct StreamEntry {
     pub words: Vec<Vec<u8>>,
 }
 
-/// Metadata for one of the listpack nodes in which Redis would store the stream. Nodes are tracked
-/// because approximate trimming only removes whole nodes.
+/// Metadata for a listpack node of a stream. The simulator tracks nodes because approximate
+/// trimming only removes whole nodes.
 #[derive(Debug, Clone)]
 pub struct StreamNode {
     /// The master entry, which is the first one added to the node.
@@ -112,7 +112,7 @@ pub struct Stream {
     pub groups: BTreeMap<Vec<u8>, StreamGroup>,
 }
 
-// Equality ignores the node layout and the counters of deleted entries.
+// Equality ignores the node layout and the deletion counters.
 impl PartialEq for Stream {
     fn eq(&self, other: &Stream) -> bool {
         self.last_id == other.last_id && self.items == other.items && self.groups == other.groups
@@ -213,8 +213,8 @@ impl Stream {
         follows && is_sorted
     }
 
-    /// Returns the number of entries that were ever added up to `id`, or `None` if the number
-    /// cannot be determined because of deletions.
+    /// Returns the total number of entries added up to `id`, or `None` if deletions make it
+    /// impossible to tell.
     fn entries_added_up_to(&self, id: StreamId) -> Option<u64> {
         let (len, first) = (self.items.len() as u64, self.items.front().map(|item| item.id));
         match first {
@@ -234,8 +234,8 @@ impl Stream {
         !self.items.is_empty() && self.last_deleted > StreamId::default() && self.last_deleted >= id
     }
 
-    /// Returns the value that the group's `entries-read` counter will have after the group reads
-    /// `count` more entries, the last of which is `id`.
+    /// Returns the group's new `entries-read` value after reading `count` more entries, ending at
+    /// `id`.
     #[must_use]
     pub fn count_up_to(&self, id: StreamId, group: &StreamGroup, count: u64) -> Option<u64> {
         match group.read {

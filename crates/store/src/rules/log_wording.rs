@@ -6,8 +6,8 @@
 use crate::rules::version::Release::{self, Redis, Valkey};
 use crate::text::log::Level;
 
-/// Generates `reword` from a table of release patterns, Redis 6.2.3 substrings and their
-/// replacements.
+/// Generates `reword` from a table. Each row has a release pattern, a substring of the Redis 6.2.3
+/// message, and its replacement.
 macro_rules! rewordings {
     ($($releases:pat => $old:literal, $new:expr;)+) => {
         fn reword(release: Release, mut line: String) -> String {

@@ -11,7 +11,7 @@ use crate::rules::version::Release::{self, Redis, Valkey};
 
 /// Redis Cluster first shipped in Redis 3.0.
 const FIRST_REDIS: u8 = 3;
-/// Valkey is a fork of Redis 7.2.
+/// Valkey was forked from Redis 7.2.
 const FIRST_VALKEY: u8 = 7;
 /// A sanity limit on the minor version, far above that of any real release.
 const MINOR_MAX: u8 = 40;
@@ -27,7 +27,7 @@ pub struct ResolvedVersion {
     pub note: Option<String>,
 }
 
-/// The error for a version string that does not match any release with cluster support.
+/// The error returned when a version is unknown or predates Redis Cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum UnknownVersion {
     /// The input is not a version number, or no such release exists.
@@ -48,9 +48,9 @@ impl UnknownVersion {
 }
 
 impl Version {
-    /// Resolves a user-supplied version string (`6.2`, `redis-7.4`, `v7.2.4`, `7`,
-    /// `valkey:8.0.2-alpine`) to the modelled version with the closest version number. If only a
-    /// major version is given, the newest modelled version in that series is selected.
+    /// Resolves a user-supplied version string, such as `6.2`, `redis-7.4`, `v7.2.4`, `7` or
+    /// `valkey:8.0.2-alpine`, to the closest modelled version. A bare major version resolves to the
+    /// newest modelled version in that series.
     ///
     /// # Errors
     /// Fails if `text` is not a Redis or Valkey release that supports cluster mode.
@@ -63,9 +63,8 @@ impl Version {
         Ok(ResolvedVersion { name, version, note: Some(note(text, release, name, version)) })
     }
 
-    /// Returns the modelled version for a release that was detected in a server's output. A version
-    /// with exactly the same cluster rules as the release is preferred. Otherwise, the version with
-    /// the closest number is used.
+    /// Returns the modelled version that best matches a real server's release. Prefers a version
+    /// with identical cluster rules, and falls back to the closest version number.
     #[must_use]
     pub fn nearest(release: Release) -> (&'static str, Version) {
         with_same_rules(release).unwrap_or_else(|| nearest_by_number(release))
@@ -120,8 +119,8 @@ fn nearest_by_number(release: Release) -> (&'static str, Version) {
     nearest.unwrap_or(Version::ALL[0])
 }
 
-/// Returns a modelled version with exactly the same cluster rules as `release`. A release that is
-/// newer than every modelled version never matches, because its rules are unknown.
+/// Finds a modelled version with the same cluster rules as `release`. Returns `None` for releases
+/// newer than all modelled versions, since their rules are unknown.
 fn with_same_rules(release: Release) -> Option<(&'static str, Version)> {
     let has_same_rules = |(_, model): &(&str, Version)| model.has_rules_of(release);
     let mut candidates = std::iter::once(nearest_by_number(release)).chain(Version::ALL);
@@ -160,7 +159,7 @@ fn parse(text: &str) -> Result<Release, UnknownVersion> {
     }
     let first_major = if valkey { FIRST_VALKEY } else { FIRST_REDIS };
     let minor = minor.or_else(|| of_major(valkey).next_back().map(|it| it.1)).unwrap_or(0);
-    // Accept the next major version too, since it may have been released after this build.
+    // Also accept the next major version, which may have been released since this binary was built.
     if !(first_major..=newest_major(valkey) + 1).contains(&major) || minor > MINOR_MAX {
         return Err(unknown());
     }

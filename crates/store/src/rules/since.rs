@@ -13,8 +13,8 @@ type Number = (u8, u8);
 /// Valkey was forked from Redis 7.2.
 const FIRST_VALKEY: Number = (7, 2);
 
-/// The Redis and Valkey releases that introduced a behaviour. All later releases are assumed to
-/// keep the behaviour.
+/// The first Redis and Valkey releases with a given behaviour. All later releases are assumed to
+/// have it too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Since {
     redis: Option<Number>,
@@ -28,8 +28,8 @@ impl Since {
     /// Matches every Valkey release and no Redis release.
     pub const VALKEY: Since = Since::valkey(FIRST_VALKEY.0, FIRST_VALKEY.1);
 
-    /// Describes a behaviour that was added in the given Redis release. If that release predates
-    /// the fork, Valkey has the behaviour too.
+    /// A behaviour introduced in the given Redis release. Valkey inherits it if the release
+    /// predates the fork.
     #[must_use]
     pub const fn redis(major: u8, minor: u8) -> Since {
         let valkey =
@@ -37,14 +37,14 @@ impl Since {
         Since { redis: Some((major, minor)), valkey }
     }
 
-    /// Describes a behaviour that was added in the given Redis release and is absent from Valkey,
-    /// even if that release predates the fork.
+    /// A behaviour introduced in the given Redis release. Valkey does not have it, even if the
+    /// release predates the fork.
     #[must_use]
     pub const fn redis_only(major: u8, minor: u8) -> Since {
         Since { redis: Some((major, minor)), valkey: None }
     }
 
-    /// Describes a behaviour that was added in the given Valkey release and is absent from Redis.
+    /// A behaviour introduced in the given Valkey release. Redis does not have it.
     #[must_use]
     pub const fn valkey(major: u8, minor: u8) -> Since {
         Since { redis: None, valkey: Some((major, minor)) }
@@ -56,7 +56,7 @@ impl Since {
         Since { valkey: Some((major, minor)), ..self }
     }
 
-    /// Returns true if `release` has the behaviour.
+    /// Returns true if the behaviour is present in `release`.
     #[must_use]
     #[inline]
     pub const fn is_in(self, release: Release) -> bool {
@@ -79,7 +79,7 @@ const fn is_at_least(number: Number, first: Number) -> bool {
 pub struct ByRelease<T: 'static>(pub T, pub &'static [(Since, T)]);
 
 impl<T: Copy> ByRelease<T> {
-    /// Returns the value for `release`, taken from the most recent change that applies to it.
+    /// Returns the value that applies to `release`.
     #[must_use]
     pub fn get(&self, release: Release) -> T {
         self.1.iter().rfind(|(since, _)| since.is_in(release)).map_or(self.0, |&(_, value)| value)

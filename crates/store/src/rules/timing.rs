@@ -93,15 +93,15 @@ impl Timing {
         self.election_delay()
     }
 
-    /// Returns the election delay that is added for each replica with a higher replication offset
-    /// (§8.3).
+    /// Returns the extra election delay per rank. A replica's rank is the number of replicas with a
+    /// higher replication offset (§8.3).
     #[must_use]
     pub fn rank_delay(self) -> Millis {
         self.election_delay().times(2)
     }
 
-    /// Returns the election delay that is added for each failed shard that is ranked ahead of this
-    /// node's shard (`shards-take-turns`).
+    /// Returns the extra election delay per failed shard ranked ahead of this one
+    /// (`shards-take-turns`).
     #[must_use]
     pub fn shard_delay(self) -> Millis {
         self.election_delay()
@@ -113,8 +113,7 @@ impl Timing {
         Millis(if self.version.has(Rule::DelaysAreShort) { 500 } else { 0 })
     }
 
-    /// Returns how long a master must be without replicas before another master's replica migrates
-    /// to it (§8.7).
+    /// Returns how long a master must be orphaned before a replica migrates to it (§8.7).
     #[must_use]
     pub const fn replica_migration_delay(self) -> Millis {
         Millis(5_000)

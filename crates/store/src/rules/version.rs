@@ -350,7 +350,7 @@ impl Rule {
         having.map(|(name, _)| *name).collect()
     }
 
-    /// Returns the names of the versions that have this rule as a comma-separated list, such as
+    /// Returns a comma-separated list of the versions that have this rule, such as
     /// `redis-8.10, valkey-9.1`.
     #[must_use]
     pub fn versions_text(self) -> String {

@@ -1,7 +1,7 @@
 //! The work and memory limits of one script run.
 //!
-//! Work is counted in units of about one VM instruction. Native code charges for its own work at the rates below, so
-//! that the budget bounds CPU time without reading a clock.
+//! One unit of work is roughly one VM instruction. Native code is charged at the rates below, so
+//! the budget limits CPU time without using a clock.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -32,14 +32,14 @@ pub(super) const VALUE_COST: usize = 40;
 pub(super) const TABLE_COST: usize = 200;
 /// The base cost of a command, a log line or a caught error.
 pub(super) const COMMAND_COST: usize = 200;
-/// The cost of the traceback that mlua builds for each error of a Rust function.
+/// The cost of the traceback that mlua builds whenever a Rust function returns an error.
 pub(super) const TRACEBACK_COST: usize = 800;
 /// The cost of compiling one byte of source.
 pub(super) const SOURCE_BYTE_COST: usize = 10;
 /// The number of bytes copied per unit of work. Parsing and hashing cost one unit per byte.
 pub(super) const COPIED_BYTES: usize = 32;
 
-/// The remaining work and the heap limit of a script.
+/// A script's remaining work budget and heap limit.
 #[derive(Debug)]
 pub(super) struct ScriptBudget {
     left: Cell<u64>,
@@ -73,7 +73,8 @@ impl ScriptBudget {
         Rc::clone(&lua.app_data_ref().expect("the budget is installed before any Lua code runs"))
     }
 
-    /// Charges for work. Once either limit is exceeded every call fails, so a script cannot catch the error and continue.
+    /// Deducts `units` from the work budget. Once the work or memory limit is exceeded, every later
+    /// call fails too, so a script cannot catch the error and keep running.
     pub(super) fn spend(&self, units: usize) -> Result<()> {
         if self.is_out_of_memory.get() {
             return Err(ScriptError::plain(OUT_OF_MEMORY));
@@ -121,7 +122,7 @@ impl ScriptBudget {
     }
 }
 
-/// Creates a Lua function that charges for each call and its arguments.
+/// Creates a Lua function whose calls and arguments are charged to the budget.
 pub(super) fn function<A: FromLuaMulti, R: IntoLuaMulti>(
     lua: &Lua,
     body: impl Fn(&Lua, A) -> Result<R> + 'static,

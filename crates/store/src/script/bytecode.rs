@@ -1,12 +1,13 @@
 //! Instruments Lua 5.1 bytecode to charge for instructions whose cost depends on their operands.
 //!
-//! Concatenating (`..`) or comparing (`<`) long strings, and expanding `...` with many values, each
-//! take a single instruction whose operands a hook cannot inspect. This module inserts a call to a
-//! metering function before each of these instructions. The metering functions are stored in extra
-//! upvalues and use extra registers. As a result, a script can neither see nor replace them, and
-//! error messages still refer to the script's own variables.
+//! Concatenation (`..`), string comparison (`<`) and vararg expansion (`...`) are single
+//! instructions that can do a lot of work, and a hook cannot inspect their operands. This module
+//! inserts a call to a metering function before each of them. The metering functions use extra
+//! upvalues and registers, so scripts cannot see or replace them, and error messages still name the
+//! script's own variables.
 //!
-//! The input is always the output of our own compiler (`ldump.c` defines the format), never bytes from a script.
+//! The input always comes from our own compiler, in the `ldump.c` format. Scripts cannot supply
+//! bytecode.
 
 use std::ffi::c_int;
 
@@ -14,11 +15,11 @@ use std::ffi::c_int;
 /// order.
 #[derive(Clone, Copy)]
 enum OperandMeter {
-    /// Called with one operand of a concatenation.
+    /// Meters one operand of a concatenation.
     Concat,
-    /// Called with both operands of a comparison.
+    /// Meters both operands of a comparison.
     Compare,
-    /// Called with all values of `...`.
+    /// Meters all the values in `...`.
     Vararg,
 }
 
@@ -136,7 +137,7 @@ struct LuaPrototype<'a> {
     children: Vec<LuaPrototype<'a>>,
     /// The source line of each instruction.
     lines: Vec<usize>,
-    /// The name of each local variable, and the instructions at which its scope starts and ends.
+    /// The local variables, as `(name, start pc, end pc)`.
     locals: Vec<(&'a [u8], usize, usize)>,
     upvalue_names: Vec<&'a [u8]>,
 }
@@ -229,7 +230,7 @@ impl LuaPrototype<'_> {
         self.children.iter_mut().try_for_each(LuaPrototype::instrument)
     }
 
-    /// Appends the calls to the metering functions that must precede `instruction`.
+    /// Emits any metering calls needed before `instruction`.
     fn call_meters(&self, instruction: LuaInstruction, code: &mut Vec<LuaInstruction>) {
         let base = u32::from(self.registers);
         let mut call = |meter: OperandMeter, operands: &[u32]| {

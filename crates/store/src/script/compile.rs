@@ -59,8 +59,7 @@ fn message(error: Error) -> String {
     }
 }
 
-/// A piece of the sandbox's own Lua code. The code runs in every interpreter, but is only parsed
-/// once.
+/// A Lua chunk that belongs to the sandbox. It is compiled once and loaded into every interpreter.
 pub(super) struct SandboxChunk {
     source: &'static str,
     bytecode: OnceLock<Vec<u8>>,

@@ -21,7 +21,7 @@ struct JsonSettings {
     sparse_safe: i64,
     encode_depth: i64,
     decode_depth: i64,
-    /// The number of significant digits used for numbers.
+    /// The number of significant digits to print.
     precision: i64,
     encodes_nan: bool,
 }

@@ -21,7 +21,7 @@ pub fn is_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(is_good)
 }
 
-/// Returns the error if a function has an invalid or duplicate name.
+/// Returns an error message if the function name is invalid or already taken.
 fn refusal(name: &str, is_duplicate: bool, release: Release) -> Option<String> {
     let what = INVALID_NAME_SUBJECT.get(release);
     match is_name(name) {

@@ -1,9 +1,8 @@
--- Wraps the C functions in Lua's standard library whose cost depends on their arguments, so that
--- the cost is charged to the script's budget. Returns the metering functions that instrumented code
--- calls (see bytecode.rs).
+-- Wraps the variable-cost C functions in Lua's standard library so that they are charged to the
+-- script's budget. Returns the metering functions for instrumented code (see bytecode.rs).
 --
--- Scripts can modify the libraries and, in Redis 6.2, the environment of a function. The wrappers
--- therefore only use upvalues.
+-- The wrappers only use upvalues, because scripts can modify the libraries. In Redis 6.2, they can
+-- also change a function's environment.
 local native = ...
 local error, next, pcall, rawget, select, tonumber, type = error, next, pcall, rawget, select, tonumber, type
 local spend, locate, to_int, COPIED_BYTES = native.spend, native.locate, native.to_int, native.COPIED_BYTES
@@ -37,8 +36,8 @@ local function is_text(value)
     return kind == "string" or kind == "number"
 end
 
--- Converts an argument to an integer, like `luaL_optint`. An invalid argument also yields the
--- default, since the C function will reject it anyway.
+-- Converts an argument to an integer, like `luaL_optint`. Returns the default for invalid
+-- arguments, since the C function will reject them anyway.
 local function int(value, default)
     value = tonumber(value)
     if not value then
@@ -239,8 +238,8 @@ wrap(table, "maxn", function(list)
     end
 end)
 
--- These functions loop in C, so their cost is measured by counting the instructions of their
--- callback. The callback must therefore be a Lua function.
+-- These functions loop in C, so they can only be metered through their callback. Wrap it in a Lua
+-- function so that the instruction hook fires.
 local function in_lua(callback)
     return function(a, b)
         return (callback(a, b))

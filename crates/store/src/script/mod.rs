@@ -57,8 +57,7 @@ pub trait ScriptHost {
     fn call(&mut self, command: Args) -> Result<Reply, String>;
     /// Returns an estimate of the bytes that commands have scanned or allocated since the last call.
     fn take_processed_bytes(&mut self) -> u64;
-    /// Reports the current size of the Lua heap. Returns the maximum size that the heap may grow
-    /// to.
+    /// Reports the current size of the Lua heap to the host, and returns the new heap limit.
     fn heap_allowance(&mut self, heap: u64) -> u64;
     /// Returns true if one of the script's commands was rejected for exceeding the memory budget.
     fn is_out_of_memory(&self) -> bool;
@@ -69,14 +68,14 @@ pub trait ScriptHost {
     fn set_replication(&mut self, enabled: bool);
 }
 
-/// How a piece of Lua source is executed.
+/// The execution mode of a script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ScriptMode {
-    /// Run it as an EVAL script.
+    /// Run the source as an EVAL script.
     Script,
-    /// Load it as a library and collect the functions it registers.
+    /// Load the source as a library and collect the functions it registers.
     Library,
-    /// Load it as a library and call one of its functions.
+    /// Load the source as a library and call one of its functions.
     Function,
 }
 
@@ -95,7 +94,7 @@ pub struct ScriptCall<'a> {
     pub work: u64,
 }
 
-/// The way a script terminated.
+/// The outcome of a script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ScriptEnding {
     /// The script returned a value or raised an error.
@@ -106,8 +105,8 @@ pub enum ScriptEnding {
     OutOfMemory,
 }
 
-/// The size of the separate stack that scripts run on. With a dedicated stack, the recursion limits
-/// of Lua and [`budget`] are safe on any thread.
+/// The size of the dedicated script stack. Using a separate stack makes the recursion limits in Lua
+/// and [`budget`] safe on any thread.
 const STACK_BYTES: usize = 32 << 20;
 
 static METERED: SandboxChunk = SandboxChunk::new(include_str!("metered.lua"));
@@ -125,7 +124,7 @@ struct ScriptRun<'a> {
     protected: RefCell<BTreeSet<usize>>,
     /// The functions registered by the library being loaded.
     registered: RefCell<Vec<LibraryFunction>>,
-    /// The reason for rejecting a library that loaded without a Lua error.
+    /// The validation error, if the library ran successfully but was rejected.
     refusal: RefCell<Option<String>>,
 }
 
@@ -211,8 +210,7 @@ impl ScriptRun<'_> {
         }
     }
 
-    /// Reports the heap size to the host, and limits the heap to the memory that remains in the
-    /// run's budget.
+    /// Reports the heap size to the host, and caps the heap at the run's remaining memory budget.
     fn share_memory(&self, lua: &Lua) -> mlua::Result<()> {
         let mut host = self.host.borrow_mut();
         if host.is_out_of_memory() {
@@ -294,8 +292,7 @@ impl ScriptRun<'_> {
         })
     }
 
-    /// Checks whether the script has exceeded a limit after it raised an error. `message` is the
-    /// text of that error.
+    /// Checks the script's limits after an error. `message` is the error text.
     fn check_limits(&self, message: &[u8]) -> mlua::Result<()> {
         match message == OUT_OF_MEMORY.as_bytes() {
             true => Err(self.budget.run_out_of_memory()),
@@ -452,8 +449,7 @@ impl ScriptRun<'_> {
     }
 }
 
-/// The source location inside Redis 6.2's error handler at which the handler fails if the error is
-/// not a string.
+/// The location that Redis 6.2 reports when its error handler fails on a non-string error.
 const HANDLER: &str = "@err_handler_def:9";
 
 /// Wraps Lua's library functions so that their cost is charged to the script's budget. Returns the
@@ -470,7 +466,7 @@ fn install_meters(lua: &Lua, native: &Table) -> mlua::Result<OperandMeters> {
     let shared = meters.clone();
     let compile = move |lua: &Lua, (text, name): (LuaString, LuaString)| {
         let name = name.to_string_lossy();
-        // A chunk name is a C string.
+        // Lua treats the chunk name as a C string, so truncate it at the first NUL.
         let name = name.split('\0').next().unwrap_or_default();
         // A syntax error is returned to the script as `nil, message`.
         compile::metered(lua, &text.as_bytes(), name, shared.clone())

@@ -42,9 +42,9 @@ fn pack_all(lua: &Lua, values: MultiValue) -> Result<mlua::LuaString> {
     lua.create_string(out)
 }
 
-/// Writes a length header. `short` holds the tag and the length limit of the form that stores the
-/// length in the tag byte. `forms` holds the tags for 1-, 2- and 4-byte lengths. Its first element
-/// is 0 if there is no 1-byte form.
+/// Writes a length header. `short` is the tag and length limit of the fix format, which stores the
+/// length in the tag byte. `forms` lists the tags for 1-, 2- and 4-byte lengths, with 0 if there is
+/// no 1-byte format.
 fn head(length: usize, short: (u8, usize), forms: [u8; 3], out: &mut Vec<u8>) {
     match length {
         _ if length < short.1 => out.push(short.0 | length as u8),

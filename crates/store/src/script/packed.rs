@@ -18,8 +18,8 @@ enum PackedPart {
     Padding,
     /// A NUL-terminated string.
     Terminated,
-    /// A fixed-length string. When packing, a length of 0 means the whole string. When unpacking,
-    /// it means that the previously read value is the length.
+    /// A fixed-length string. A length of 0 is special: `pack` writes the whole string, and
+    /// `unpack` uses the previous value as the length.
     Text(usize),
 }
 

@@ -12,8 +12,7 @@ use super::error::ScriptError;
 
 /// Lua's `LUA_MAXCAPTURES`.
 const CAPTURES_MAX: usize = 32;
-/// The cost of one matcher step. It accounts for the search running twice, once in Rust and once in
-/// C.
+/// The cost of one matcher step. This covers both runs of the search, in Rust and in C.
 const STEP_COST: usize = 4;
 
 /// Registers the pattern cost functions with the sandbox.
@@ -92,7 +91,7 @@ fn charge(
 
 /// The reason a search stopped early.
 enum SearchStop {
-    /// The C function raises an error at this point.
+    /// The pattern is malformed, so the C matcher would raise an error.
     Malformed,
     TooDeep,
     TooExpensive,
@@ -420,7 +419,7 @@ mod tests {
             items in prop::collection::vec(select(ITEMS), 0..7),
             text in "[ab1 ()\\]\\x00-]{0,8}",
         ) {
-            // The `?` keeps `find` from searching for plain text.
+            // The `?` disables the plain-text fast path in `find`.
             let pattern = items.concat() + "z?";
             let mut search = PatternSearch {
                 text: text.as_bytes(),

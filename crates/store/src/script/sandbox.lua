@@ -10,7 +10,7 @@ for _, name in ipairs(native.removed) do
     G[name] = nil
 end
 
--- Native functions raise error objects, which are converted to strings for scripts.
+-- Native functions raise error objects. Convert them to strings before the script sees them.
 local function caught(ok, ...)
     if ok then
         return true, ...
@@ -98,10 +98,9 @@ if G.print then
     function G.print() end
 end
 
--- Finalizers are unsafe because they run with hooks disabled, so the budget does not apply to them.
--- They also run while the interpreter is closing (CVE-2024-46981). A script therefore never gets
--- the real metatable of a proxy. It gets a substitute table, to which every metamethod except
--- `__gc` is forwarded.
+-- Finalizers are unsafe: they run with hooks disabled, which bypasses the budget, and they also run
+-- while the interpreter is closing (CVE-2024-46981). Scripts therefore get a stand-in for a proxy's
+-- real metatable. The real one forwards every metamethod except `__gc` to the stand-in.
 if G.newproxy then
     local events = { "add", "sub", "mul", "div", "mod", "pow", "unm", "concat", "len", "lt", "le", "call" }
     function G.newproxy(kind)
@@ -185,9 +184,9 @@ protect(G, {
     end,
 })
 
--- Returns a function that loads a library and then calls the library function `name`. If `name` is
--- empty, no function is called. While the library is loading, it can only access `api`. The
--- functions that it registers can access the normal script globals.
+-- Returns a function that loads a library and then calls its function `name`, unless `name` is
+-- empty. The library can only access `api` while it is loading. Its registered functions can access
+-- the normal script globals.
 local function open(load, api, callbacks, name)
     protect(api, {
         __index = function(_, member)

@@ -123,7 +123,7 @@ pub(super) fn sequence(lua: &Lua, words: &[Vec<u8>]) -> Result<Table> {
     Ok(table)
 }
 
-/// Sets the log level and server version constants.
+/// Defines the constants for the log levels and the server version.
 pub(super) fn set_constants(redis: &Table, release: Release) -> Result<()> {
     for (at, (name, _)) in LEVELS.iter().enumerate() {
         redis.raw_set(*name, at)?;
@@ -160,7 +160,7 @@ impl ScriptRun<'_> {
         location.unwrap_or_default() + text
     }
 
-    /// Creates an API error that has no source line, even in Redis 6.2.
+    /// Creates an API error without a line number, even in Redis 6.2.
     fn api_error(&self, text: &str) -> mlua::Error {
         match STRUCTURED_ERRORS.is_in(self.call.release) {
             true => ScriptError::coded(format!("ERR {text}")),
@@ -250,14 +250,14 @@ impl ScriptRun<'_> {
         Ok(Value::String(lua.create_string(digest)?))
     }
 
-    /// Returns the name of the API table in error messages.
+    /// Returns the name that error messages use for the API table.
     pub(super) fn api_name(&self) -> &'static str {
         if HAS_SERVER_API.is_in(self.call.release) { "server" } else { "redis" }
     }
 
     /// Implements `redis.log(level, text, …)`.
     pub(super) fn log(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
-        // Log lines stay in memory until the simulation ends, so charge more than for a copy.
+        // Log lines stay in memory until the simulation ends, so they cost more than a plain copy.
         let bytes = self.charge_copy(lua, &args)?;
         self.budget.spend(COMMAND_COST + 2 * bytes)?;
         let args: Vec<Value> = args.into_iter().collect();

@@ -12,7 +12,7 @@ struct CallFrame {
     /// The prefix that Lua gives to an error raised here, such as `user_script:1: `.
     prefix: String,
     line: Option<usize>,
-    /// The name under which the function was called.
+    /// The function's name at the call site.
     name: Option<String>,
     is_method: bool,
 }
@@ -62,9 +62,9 @@ pub(super) fn error_location(lua: &Lua) -> String {
     "@user_script:-1".to_owned()
 }
 
-/// Rewrites an error raised by a C function that a sandbox wrapper called through `pcall`. The new
-/// message has the source location, function name and argument number that Lua would report without
-/// the wrapper.
+/// Rewrites an error from a wrapped C function to hide the sandbox wrapper and its `pcall`. The
+/// source location, function name and argument number are changed to what Lua would normally
+/// report.
 pub(super) fn locate(lua: &Lua, message: &[u8]) -> Vec<u8> {
     let mut frames = frames(lua).peekable();
     let wrapper = std::iter::from_fn(|| frames.next_if(CallFrame::is_sandbox)).last();

@@ -93,8 +93,8 @@ fn a_script_cannot_catch_the_kill_and_continue() {
     );
 }
 
-/// The loops execute too few instructions to exhaust the budget, so a script is only stopped if the
-/// cost of the operation itself is charged.
+/// The loops are too short to exhaust the budget on instruction count alone, so this only passes if
+/// the operations themselves are charged.
 #[test]
 fn operations_on_large_values_are_charged() {
     const SETUP: &str = "local s = ('1'):rep(400000) local z = s .. 'z' \
@@ -229,7 +229,7 @@ fn the_heap_and_native_buffers_are_limited() {
         let expected = (Reply::err(OUT_OF_MEMORY), ScriptEnding::OutOfMemory);
         assert_eq!(execute(text, REDIS_7, WORK_MAX, 4 << 20), expected, "{text}");
     }
-    // Exceeding the interpreter's own memory limit only causes the script to fail.
+    // Hitting the interpreter's own memory limit is just an ordinary script error.
     let own_limit = execute("return ('x'):rep(1e9)", REDIS_7, WORK_MAX, u64::MAX);
     assert_eq!(own_limit, (Reply::err(OUT_OF_MEMORY), ScriptEnding::Finished));
 }
@@ -246,7 +246,7 @@ fn many_values_cross_between_lua_and_rust() {
     );
     let packed = format!("{set} return cmsgpack.unpack(cmsgpack.pack(t)).k20000");
     assert_eq!(eval(&packed), Reply::bulk("v"));
-    // This passes more strings than mlua can hold references to.
+    // Pass more strings than mlua's reference limit allows.
     let more = format!(
         "{LIST} local function f(...) redis.call('a', 'b', ...) end \
         local function h(n, ...) if n == 0 then return f(...) end return h(n - 1, 'x', ...) end h(500, unpack(t))"
@@ -264,8 +264,8 @@ fn instrumented_code_computes_the_same() {
         local a, b = setmetatable({}, meta), setmetatable({}, meta) \
         return join(a .. b, tostring(a < b), tostring(up > up), unpack(parts))";
     assert_eq!(eval(text), Reply::bulk("catutrueufalseulowuhighuhighu3uu2uu"));
-    // For a table constructor this long, Lua stores the batch number in a separate word of the
-    // bytecode, which must not be treated as an instruction.
+    // A very long table constructor makes Lua store the batch number in an extra bytecode word.
+    // That word must not be decoded as an instruction.
     let long =
         format!("local a = 'a' local t = {{{} a .. a}} return #t .. t[#t]", "1,".repeat(30_000));
     assert_eq!(eval(&long), Reply::bulk("30001aa"));

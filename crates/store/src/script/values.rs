@@ -151,8 +151,8 @@ fn convert(value: &Value, release: Release, is_resp3: bool, depth: usize) -> Res
     })
 }
 
-/// Converts a table to a reply. For an array, map or set, the returned reply is empty and `each` is
-/// called with every element instead.
+/// Converts a table to a reply. For arrays, maps and sets, this passes each element to `each` and
+/// returns an empty collection.
 fn visit(
     table: &Table,
     release: Release,

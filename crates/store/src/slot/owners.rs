@@ -75,7 +75,8 @@ impl<T: Copy + Eq> Owners<T> {
         self.runs.splice(touched, pieces);
     }
 
-    /// Returns the ranges whose owner differs in `to`, each with its old and new owner.
+    /// Returns the slot ranges that change owner between `self` and `to`, with their old and new
+    /// owners.
     #[must_use]
     pub fn changes(&self, to: &Owners<T>) -> Vec<OwnedRun<(Option<T>, Option<T>)>> {
         let mut changes: Vec<OwnedRun<(Option<T>, Option<T>)>> = Vec::new();
@@ -99,8 +100,8 @@ fn follows<T>(before: &OwnedRun<T>, run: &OwnedRun<T>) -> bool {
     before.last.index() + 1 == run.first.index()
 }
 
-/// Returns the owner of slot `at` and the slot at which that owner's range ends. Also advances
-/// `runs` past any earlier ranges.
+/// Returns the owner of slot `at` and the exclusive end of its range. Advances `runs` past any
+/// earlier ranges.
 fn first_run<T: Copy>(runs: &mut &[OwnedRun<T>], at: usize) -> (Option<T>, usize) {
     while let [run, rest @ ..] = *runs
         && run.last.index() < at

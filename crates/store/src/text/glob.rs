@@ -7,8 +7,7 @@
 /// `*` could not produce a new match, so matching never takes exponential time.
 #[must_use]
 pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
-    // The part of the pattern after the last `*`, and the remaining text that it is currently being
-    // matched against.
+    // The backtrack point: the pattern and text positions to resume from after the last `*`.
     let mut last_star: Option<(&[u8], &[u8])> = None;
     loop {
         if let Some(rest) = pattern.strip_prefix(b"*") {

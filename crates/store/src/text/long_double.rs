@@ -52,7 +52,8 @@ impl LongDouble {
             return Some(LongDoubleText::Finite(LongDouble { is_negative, ..LongDouble::ZERO }));
         }
         let power = exponent.parse::<i64>().ok()?.checked_sub(fraction.len() as i64)?;
-        // The input length is limited, so any larger exponent is always out of range.
+        // Given the limit on the input length, an exponent of 20,000 or more is always out of
+        // range.
         let scale = BigUint::from(10_u8)
             .pow(u32::try_from(power.unsigned_abs()).ok().filter(|it| *it < 20_000)?);
         let number = match power {

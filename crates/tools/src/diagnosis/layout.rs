@@ -1,4 +1,4 @@
-//! Finds stale nodes, and cluster layouts that would not survive the next failure.
+//! Detects stale nodes and layouts that cannot tolerate another failure.
 
 use std::net::IpAddr;
 
@@ -20,7 +20,8 @@ impl Diagnosis {
         let ids =
             |nodes: Vec<&ListedNode>| nodes.iter().map(|node| node.id).collect::<Vec<NodeId>>();
         let bare = self.shards().filter(|master| self.replicas(master.id).next().is_none());
-        // If a whole shard is down, its replicas are already reported together with their master.
+        // Skip the replicas of a shard that is completely down, since they are reported with their
+        // master.
         let is_named = |node: &ListedNode| {
             let master = node.master().and_then(|master| self.node(master));
             master.is_some_and(|master| {

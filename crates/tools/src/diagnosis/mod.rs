@@ -4,7 +4,7 @@
 //! returns the problems, most severe first. Every remedy is tested before it is suggested. The
 //! problem is reproduced in a simulated cluster, and the suggested commands must resolve it there.
 //!
-//! The addresses in a listing are never contacted.
+//! This module never connects to the addresses in a listing.
 
 mod layout;
 mod owners;
@@ -48,8 +48,7 @@ pub struct Finding {
 /// A problem in a cluster. The variants are ordered from most to least severe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Problem {
-    /// So many masters are down that the remaining masters cannot form the quorum needed for a
-    /// failover.
+    /// Too many masters are down to reach a failover quorum.
     NoMajority {
         down: Vec<NodeId>,
         /// The number of masters that own slots.
@@ -61,7 +60,7 @@ pub enum Problem {
     NotReplacedYet(Vec<NodeId>),
     /// These masters are down, and their live replicas have `cluster-replica-no-failover` set.
     HeldBack(Vec<NodeId>),
-    /// The queried node has lost the address of this node (`noaddr`).
+    /// The queried node no longer knows this peer's address (`noaddr`).
     LostAddress(NodeId),
     /// These slots have no owner.
     Unowned(SlotSet),
@@ -71,7 +70,7 @@ pub enum Problem {
         /// The peers flagged as PFAIL.
         suspects: Vec<NodeId>,
     },
-    /// A node flags peers as PFAIL, but another listing shows that those peers are up.
+    /// A node flags some peers as PFAIL, but another node's listing shows that they are up.
     CutLink {
         /// The queried node, if its listing has a `myself` entry.
         asked: Option<NodeId>,
@@ -80,10 +79,10 @@ pub enum Problem {
     /// Nodes disagree about the owner of these slots.
     TwoOwners {
         slots: SlotSet,
-        /// Each claimed owner, with the nodes that list it as the owner.
+        /// The competing owners, each with the nodes that report it.
         claims: Vec<(NodeId, Vec<String>)>,
     },
-    /// A node does not know about some peers that are known to the rest of the cluster.
+    /// A node is missing some peers that the rest of the cluster knows about.
     Stranger {
         asked: Option<NodeId>,
         /// The peers that are missing from the node's listing.
@@ -120,9 +119,9 @@ pub enum Problem {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OpenSlotMove {
     pub slot: Slot,
-    /// The node on which the slot is migrating.
+    /// The node that is migrating the slot away.
     pub from: Option<NodeId>,
-    /// The node on which the slot is importing.
+    /// The node that is importing the slot.
     pub to: Option<NodeId>,
 }
 
@@ -139,7 +138,7 @@ pub struct Remedy {
 pub enum RemedyKind {
     /// Do nothing; the problem resolves itself.
     Wait,
-    /// Collect the listing from another node before taking any action.
+    /// Get another node's listing before taking any action.
     Ask,
     /// Restart the stopped processes.
     Start,
@@ -172,11 +171,11 @@ pub enum RemedyKind {
 }
 
 impl Diagnosis {
-    /// Parses node listings. Each text is paired with its byte offset in the combined source, which
-    /// is used in diagnostics.
+    /// Parses node listings. Each listing comes with its byte offset in the combined source, for
+    /// use in diagnostics.
     ///
     /// # Errors
-    /// Returns an error if a text is not a listing, or if the listings describe different clusters.
+    /// Fails if any input is not a valid listing, or if the listings describe different clusters.
     pub fn read(texts: &[(usize, &str)]) -> Result<Diagnosis, Vec<ListingError>> {
         let (survey, views) = sim_scenario::listing::survey(texts)?;
         let origin = texts.iter().find_map(|(_, text)| Origin::of(text));
@@ -210,14 +209,13 @@ impl Diagnosis {
         self.views.len()
     }
 
-    /// Returns true if all listings are in formats that do not show failed nodes.
+    /// Returns true if none of the listings uses a format that shows failed nodes.
     #[must_use]
     pub fn is_blind_to_failures(&self) -> bool {
         !self.views.is_empty() && self.views.iter().all(NodeListing::hides_failures)
     }
 
-    /// Returns true if a master that appears to have no replica might actually have a replica that
-    /// is down.
+    /// Returns true if the listings might omit replicas that are down.
     #[must_use]
     pub fn may_hide_replicas(&self) -> bool {
         // `redis-cli --cluster check` does not report the roles of the nodes that it could not
@@ -234,7 +232,7 @@ impl Diagnosis {
         [self.service(), view_problems, self.open_slots(), self.layout()].concat()
     }
 
-    /// Returns all problems with their tested remedies.
+    /// Returns all problems, each with a verified remedy if one was found.
     #[must_use]
     pub fn findings(&self) -> Vec<Finding> {
         self.with_remedies(self.troubles())

@@ -32,8 +32,8 @@ impl Diagnosis {
         wait_or(self.test_wrong_owner(slot, owner, false), self.test_wrong_owner(slot, owner, true))
     }
 
-    /// Simulates a node that assigns a slot to the wrong master. If that master has a greater epoch
-    /// than the real owner, the remedy is to bump the real owner's epoch.
+    /// Simulates a node that assigns a slot to the wrong master. If that master's epoch is higher
+    /// than the real owner's, the remedy is to bump the real owner's epoch.
     fn test_wrong_owner(&self, slot: Slot, owner: &ListedNode, is_greater: bool) -> Tested {
         let others = || self.shards().filter(|node| node.id != owner.id);
         let wrong_owner = match is_greater {

@@ -18,7 +18,7 @@ use sim_store::rules::majority;
 const BLACKLIST_SECS: u64 = 61;
 /// The number of seconds to wait for all nodes to learn about a new node through gossip.
 const GOSSIP_SECS: u64 = 5;
-/// The placeholder address of a server that the operator has yet to add.
+/// The placeholder address for a new server that the operator must add.
 const NEWCOMER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(198, 19, 255, 1)), 6_379);
 
 impl Diagnosis {
@@ -108,8 +108,7 @@ impl Diagnosis {
         ids.iter().filter_map(|id| self.node(*id)).map(|node| node.address).collect()
     }
 
-    /// Tests whether all slots are served again if `commands` run after the given masters are
-    /// killed.
+    /// Kills the given masters, runs `commands`, and checks that all slots become available again.
     fn after_loss_of(&self, down: &[NodeId], kind: RemedyKind, commands: &[RedisCli]) -> Tested {
         self.test(kind, &self.with_down(&[]), &|trial| {
             trial.kill(&self.addresses(down));
@@ -126,8 +125,8 @@ impl Diagnosis {
             .collect()
     }
 
-    /// Tests enabling automatic failover. If the cluster would keep its quorum, the test also kills
-    /// one master to check that failover works.
+    /// Tests a remedy that enables automatic failover. If the cluster has enough masters, the test
+    /// also kills one to check that failover works.
     fn allow_failover(&self, masters: &[NodeId]) -> Tested {
         self.test(RemedyKind::Allow, &self.healthy(), &|trial| {
             for replica in self.addresses(&self.held_back(masters)) {
@@ -161,8 +160,8 @@ impl Diagnosis {
         })
     }
 
-    /// Suggests collecting the listing from another node, preferably from a master that is not
-    /// flagged as PFAIL.
+    /// Suggests getting the listing from another node, preferably a master that is not flagged as
+    /// PFAIL.
     fn ask_another(&self, queried: Option<NodeId>, suspects: &[NodeId]) -> Tested {
         let others =
             self.cluster().nodes.iter().filter(|node| node.is_up && Some(node.id) != queried);
@@ -179,16 +178,16 @@ impl Diagnosis {
         self.meet(myself.map(|entry| entry.id), &[id])
     }
 
-    /// Tests CLUSTER MEET on a cluster split into two groups: the nodes that `queried` knows, and the
-    /// rest.
+    /// Tests whether CLUSTER MEET repairs a split cluster. The nodes known to `queried` are on one
+    /// side, and the rest are on the other.
     fn meet(&self, queried: Option<NodeId>, unknown: &[NodeId]) -> Tested {
         let queried = self.node(queried?)?;
         let (far_side, near_side): (Vec<&ListedNode>, Vec<&ListedNode>) =
             self.cluster().nodes.iter().partition(|node| unknown.contains(&node.id));
         let other = far_side.first()?;
         self.test(RemedyKind::Meet, &self.healthy(), &|trial| {
-            // A replica cannot forget its master, so this can only reproduce a split if each shard
-            // is entirely on one side.
+            // A replica cannot forget its master, so this only works if no shard spans both sides
+            // of the split.
             for (side, forgotten) in [(&near_side, &far_side), (&far_side, &near_side)] {
                 for node in side {
                     for ListedNode { id, .. } in forgotten {
@@ -239,8 +238,8 @@ impl Diagnosis {
         })
     }
 
-    /// Tests using manual failovers to move masters off a host, so that the cluster keeps its
-    /// quorum if any single host fails.
+    /// Tests a remedy that fails over masters to other hosts, so that the cluster keeps its quorum
+    /// if any one host fails.
     fn spread(&self, host: IpAddr, of: usize) -> Tested {
         let replicas = spread::promotions(self, of - majority(of))?;
         let addresses = self.cluster().nodes.iter().map(|node| node.address);
@@ -255,8 +254,8 @@ impl Diagnosis {
         })
     }
 
-    /// Tests assigning slots to empty masters, or to a new server if there are not enough empty
-    /// masters.
+    /// Tests a remedy that assigns slots to empty masters. Adds a new server if there are not
+    /// enough of them.
     fn more_masters(&self, masters: &[NodeId]) -> Tested {
         let entry_node = self.node(*masters.first()?)?.address;
         let idle = self
@@ -281,7 +280,7 @@ impl Diagnosis {
         }
         let write = |trial: &mut RemedyTrial| {
             trial.fix(RedisCli::cluster_manager(argv!["add-node", NEWCOMER, entry_node]));
-            // Every node must know the new one before slots can be moved.
+            // All nodes must learn about the new node before slots can be moved.
             trial.wait(GOSSIP_SECS);
             trial.commands.push(format!("sleep {GOSSIP_SECS}"));
             rebalance(trial);
@@ -289,7 +288,8 @@ impl Diagnosis {
         self.test_with(Some(NEWCOMER), RemedyKind::AddMaster, &self.healthy(), &write).transpose()
     }
 
-    /// Tests using empty masters and spare replicas as replicas for the masters that have none.
+    /// Tests a remedy that assigns empty masters and spare replicas to the masters that have no
+    /// replica.
     fn give_replicas(&self, bare: &[NodeId]) -> Tested {
         let is_idle = |node: &&ListedNode| match &node.role {
             ListedRole::Master(slots) => slots.is_empty() && self.replicas(node.id).count() == 0,
@@ -314,8 +314,8 @@ impl Diagnosis {
         self.replicate(&pairs)
     }
 
-    /// Tests restarting masters that are down and own no slots. These masters were replaced in a
-    /// failover, so they will rejoin as replicas.
+    /// Tests a remedy that restarts failed masters with no slots. They were replaced in a failover,
+    /// so they will rejoin as replicas.
     fn restart_old_masters(&self, bare: &[NodeId]) -> Tested {
         let mut cluster = self.healthy();
         let mut start = Vec::new();
@@ -357,8 +357,8 @@ impl Diagnosis {
         self.test_with(Some(NEWCOMER), RemedyKind::AddNode, &self.healthy(), &write).transpose()
     }
 
-    /// Tests swapping two replicas: one that shares a host with its master, and one that belongs to
-    /// another master and runs on a different host.
+    /// Tests a remedy that separates `master` from a replica on the same host, by swapping replicas
+    /// with another master.
     fn swap_replicas(&self, master: NodeId) -> Tested {
         let master = self.node(master)?;
         let own = self.replicas(master.id).find(|node| node.is_up)?;
@@ -373,8 +373,8 @@ impl Diagnosis {
         }
     }
 
-    /// Tests turning empty masters into replicas, or giving them slots if the cluster has too few
-    /// masters.
+    /// Tests a remedy that turns empty masters into replicas. If the cluster has too few masters,
+    /// they get slots instead.
     fn use_empty_masters(&self, empty: &[NodeId]) -> Tested {
         let masters: Vec<NodeId> = self.shards().map(|node| node.id).collect();
         if masters.len() < MIN_MASTERS {

@@ -8,8 +8,7 @@ use sim_store::rules::majority;
 impl Diagnosis {
     /// Returns the problems that currently make slots unavailable.
     pub(super) fn service(&self) -> Vec<Problem> {
-        // If redis-cli could not reach a master, that master is down. In all other cases, the
-        // queried node has merely lost the master's address.
+        // A master with a lost address only counts as down if redis-cli also failed to reach it.
         let missing = &self.survey.missing;
         let is_missing = |id: &NodeId| missing.iter().any(|(known, _)| known == id);
         let lost = self.survey.lost.iter().filter(|id| !is_missing(id));

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use crate::diagnosis::Diagnosis;
 use sim_scenario::listing::ListedNode;
 
-/// The nodes that could become the master of each shard, and the current choice for each shard.
+/// The candidate masters for each shard, and the one currently chosen.
 struct MasterPlacement<'p> {
     candidates: Vec<Vec<&'p ListedNode>>,
     chosen: Vec<Option<usize>>,

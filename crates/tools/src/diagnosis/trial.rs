@@ -33,7 +33,7 @@ impl From<Box<Rejected>> for RemedyError {
     }
 }
 
-/// The result of searching for a remedy, or `None` if no remedy applies or works.
+/// The result of a remedy search. `None` if no working remedy was found.
 pub(super) type Tested = Option<Result<Remedy, RemedyError>>;
 
 /// Builds the scenario that tests a remedy.
@@ -99,7 +99,8 @@ impl RemedyTrial {
 }
 
 impl Diagnosis {
-    /// Returns the remedy if the steps added by `write` succeed with every seed.
+    /// Simulates the steps that `write` adds, and returns the remedy if they succeed for every
+    /// seed.
     pub(super) fn test(
         &self,
         kind: RemedyKind,
@@ -155,8 +156,8 @@ pub(super) fn either(first: Tested, second: impl FnOnce() -> Tested) -> Tested {
     }
 }
 
-/// Combines the result of simply waiting with the result of an active remedy. If waiting is enough,
-/// the remedy's commands are kept as a fallback.
+/// Chooses between waiting and an active remedy. If waiting is enough, the remedy's commands are
+/// kept as a fallback.
 pub(super) fn wait_or(by_itself: Tested, fallback: Tested) -> Tested {
     match (by_itself, fallback) {
         (Some(Ok(wait)), Some(Ok(Remedy { commands, .. }))) => {

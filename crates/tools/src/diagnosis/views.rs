@@ -8,8 +8,7 @@ use sim_store::id::NodeId;
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
 impl Diagnosis {
-    /// Finds nodes that do not know all of their peers, and slots whose owner differs between
-    /// listings.
+    /// Finds nodes with missing peers, and slots whose owner differs between listings.
     pub(super) fn disagreements(&self) -> Vec<Problem> {
         let known: Vec<BTreeSet<NodeId>> = self
             .views
@@ -68,7 +67,7 @@ impl Diagnosis {
     }
 
     fn two_owners(&self) -> Vec<Problem> {
-        // Group slots with the same set of claimed owners into one problem.
+        // Report one problem for each set of competing owners.
         let mut disputed: BTreeMap<Vec<NodeId>, SlotSet> = BTreeMap::new();
         let mut owners: Vec<Vec<NodeId>> = vec![Vec::new(); SLOTS.into()];
         for entry in self.views.iter().flat_map(|view| &view.entries) {

@@ -40,10 +40,10 @@ pub struct ShrinkCache {
     pub shrunk: BTreeMap<Hit, Option<Shrunk>>,
     /// For each triaged violation, the rule change that appears to fix it, if any.
     pub likely: BTreeMap<Hit, Option<RuleChange>>,
-    /// For each triaged violation, whether it disappears when the fixes for earlier findings are
-    /// applied.
+    /// Whether each triaged violation is explained by the earlier findings, meaning that their
+    /// fixes remove it.
     pub explained: BTreeMap<Hit, bool>,
-    /// The findings so far, each with the other violations that share its cause.
+    /// The findings so far, each paired with the other violations that have the same cause.
     pub found: Vec<(Hit, Vec<Signature>)>,
 }
 
@@ -53,8 +53,8 @@ impl ShrinkCache {
         ShrinkCache::default()
     }
 
-    /// Discards the results that depend on earlier findings, so that the outcome does not depend on
-    /// how the seeds were split across runs.
+    /// Discards results that depend on earlier findings. This keeps the outcome the same regardless
+    /// of how the seeds were split across runs.
     pub fn reset_findings(&mut self) {
         self.explained.clear();
         self.found.clear();
@@ -229,9 +229,8 @@ impl Campaign {
         found.findings.iter().filter(|it| !found.explains(it)).cloned().collect()
     }
 
-    /// Shrinks the violations caused by rule overrides in the profile. These violations are handled
-    /// first because they can be rare, and known weaknesses with the same signature would otherwise
-    /// mask them.
+    /// Shrinks the violations caused by the profile's rule overrides. These go first because they
+    /// can be rare, and a known weakness with the same signature would otherwise mask them.
     fn shrink_override_violations(
         &self,
         tally: &Tally,
@@ -267,8 +266,7 @@ impl Campaign {
         }
     }
 
-    /// Triages the first entry in `violations`. A batch of the following entries is triaged in
-    /// parallel with it.
+    /// Triages a batch of violations in parallel, starting with the first entry in `violations`.
     fn triage_batch(
         &self,
         violations: &[CaseViolation<'_>],
@@ -341,12 +339,11 @@ impl<'a> CaseViolation<'a> {
 #[derive(Default)]
 struct FindingSet<'a> {
     findings: Vec<Finding>,
-    /// The combinations of signature and likely fix for which a test case has already been shrunk.
-    /// One attempt per combination is enough, even if the shrunk test case turned out to have a
-    /// different cause.
+    /// The (signature, likely fix) pairs that have already been shrunk. Each pair is tried only
+    /// once, even if shrinking revealed a different cause.
     attempted: Vec<(&'a Signature, RuleChange)>,
-    /// For each signature, the number of test cases that turned out to be duplicates after
-    /// shrinking. Only test cases that no single rule change fixes are counted.
+    /// The number of test cases per signature that shrank to a duplicate finding. Only counts test
+    /// cases with no likely fix.
     duplicates: BTreeMap<&'a Signature, u32>,
 }
 
@@ -361,8 +358,8 @@ impl<'a> FindingSet<'a> {
         FindingSet { findings, ..FindingSet::default() }
     }
 
-    /// Returns true if there is a finding with this signature and similar fault kinds that no
-    /// single rule change fixes.
+    /// Returns true if an existing finding has this signature, similar fault kinds, and no
+    /// single-rule fix.
     fn has_similar(&self, signature: &Signature, kinds: Kinds) -> bool {
         let is_like = |finding: &Finding| {
             finding.signature == *signature
@@ -377,9 +374,9 @@ impl<'a> FindingSet<'a> {
         self.findings.iter().filter_map(|finding| finding.cause.fix()).collect()
     }
 
-    /// Returns true if the other findings explain `rare`. This requires that `rare` has no known
-    /// cause, shares its signature with another finding, and disappears when the other findings are
-    /// fixed. Triage misses this case if `rare` was found first.
+    /// Returns true if `rare` is a duplicate of the other findings: it has no known cause, shares a
+    /// signature with one of them, and disappears when their fixes are applied. Triage misses this
+    /// if `rare` was found first.
     fn explains(&self, rare: &Finding) -> bool {
         if !rare.is_too_rare() {
             return false;
@@ -403,9 +400,8 @@ impl<'a> FindingSet<'a> {
 
     /// Returns true if a test case with this signature and likely fix does not need to be shrunk.
     ///
-    /// If no single rule change fixes a violation, the violation has several causes, and shrinking
-    /// usually isolates the most common cause. Such test cases are therefore skipped after a few
-    /// duplicates.
+    /// A violation that no single rule change fixes has several causes, and shrinking usually
+    /// isolates the most common one. Such test cases are therefore skipped after a few duplicates.
     fn can_skip(&mut self, signature: &'a Signature, likely_fix: Option<RuleChange>) -> bool {
         const MAX_DUPLICATES: u32 = 3;
         let Some(change) = likely_fix else {

@@ -25,8 +25,8 @@ use sim_store::rules::{Defect, Defects, Rule, Version};
 
 /// The maximum number of seeds to try when collecting failing runs.
 const SEEDS: u64 = 256;
-/// The maximum numbers of seeds and events to spend on a rare violation that no cheaper method can
-/// explain. Simulating this many events takes a few seconds.
+/// The seed and event budgets for analysing a rare violation once the cheaper methods have failed.
+/// Simulating this many events takes a few seconds.
 const SEEDS_FOR_RARE: u64 = 4_096;
 const EVENTS_FOR_RARE: u64 = 10_000_000;
 /// The number of failing runs needed to determine the cause statistically. A rule change counts as
@@ -40,10 +40,10 @@ const MANY_SEEDS: u64 = 1_024;
 pub enum ViolationCause {
     /// An injected defect.
     Defect(Defect),
-    /// A rule override in the scenario. Holds the change that reverts the override.
+    /// A rule override in the scenario. The value is the change that reverts it.
     Altered(RuleChange),
-    /// A side effect of enabling the fixes for all known weaknesses. The value is the rule change
-    /// that reverts the responsible fix, or `None` if several fixes must be reverted.
+    /// A side effect of enabling all known fixes. The value is the change that reverts the
+    /// offending fix, or `None` if several must be reverted.
     SideEffect(Option<RuleChange>),
     Known(&'static Weakness),
     /// Several known weaknesses, each of which is enough to cause the violation.
@@ -90,8 +90,8 @@ impl ViolationOrigin {
 }
 
 impl ViolationCause {
-    /// Uses `find` to look up the protocol limitation that explains `target`. A violation does not
-    /// count as a limitation if it depends on an injected defect or a disabled rule.
+    /// Uses `find` to look up the protocol limitation that explains `target`. Returns `None` if the
+    /// violation depends on an injected defect or a disabled rule.
     fn limitation(
         plan: &Plan,
         target: &Signature,
@@ -182,13 +182,12 @@ impl fmt::Display for ViolationCause {
     }
 }
 
-/// How strongly the evidence points to a rule change that removes a violation but is not a known
-/// fix for it.
+/// The confidence that a rule change other than a known fix explains a violation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum EvidenceStrength {
     Strong,
-    /// The evidence is weak, so a known limitation is a better explanation. A timing rule may only
-    /// make a race less likely, and the fix for an unrelated weakness may only perturb the run.
+    /// The change may only be hiding the violation, so a known limitation takes precedence. A
+    /// timing rule can make a race less likely, and an unrelated fix can perturb the run.
     Weak,
 }
 
@@ -250,8 +249,8 @@ impl SeedSample<'_> {
         }
     }
 
-    /// Checks whether the violation is a side effect of enabling all known fixes. If the violation
-    /// also occurs without the fixes and has a known cause there, returns that cause instead.
+    /// Checks whether the violation is a side effect of enabling all known fixes. If it also occurs
+    /// without them for a known reason, returns that cause instead.
     fn side_effect(&self, plan: &Plan) -> Option<ViolationCause> {
         let reverts = known_fix_reverts(plan)?;
         if let Some(change) = self.first(plan, &reverts) {
@@ -267,15 +266,14 @@ impl SeedSample<'_> {
         matches!(cause, ViolationCause::Known(_) | ViolationCause::Several(_)).then_some(cause)
     }
 
-    /// Looks for a known weakness that requires a rare event. Such weaknesses take priority.
+    /// Looks for a known weakness that is triggered by a rare event. These take priority.
     fn special(&self, plan: &Plan) -> Option<&'static Weakness> {
         let changes: Vec<RuleChange> = Weakness::special_fixes_for(self.target).collect();
         self.first(plan, &changes).and_then(Weakness::fixed_by)
     }
 
-    /// Looks for a known weakness that is fixed in all of the unaffected versions and in none of
-    /// the affected ones. Other fixes may also work, but they would not explain the difference
-    /// between versions.
+    /// Looks for a known weakness that is fixed in exactly the unaffected versions. Other fixes may
+    /// also work, but they would not explain why the versions differ.
     fn fixed_upstream(&self, plan: &Plan, versions: &[&str]) -> Option<&'static Weakness> {
         let changes: Vec<RuleChange> =
             self.fixes().filter(|it| it.is_in_all_but(versions)).collect();
@@ -289,7 +287,7 @@ impl SeedSample<'_> {
         let mut changes: Vec<RuleChange> = self.fixes().collect();
         changes.sort_by_key(|change| change.versions().iter().any(|it| versions.contains(it)));
         let with = |count: usize| with_changes(plan, changes[..count].iter().copied());
-        // Bisect with a single failing seed to find the most likely fix, and try that fix first.
+        // Bisect on one failing seed to find the most likely fix, then try it first.
         let likely =
             bisect_fixes(changes.len(), |count| !self.violates(&with(count), self.failing[0]));
         likely
@@ -298,8 +296,8 @@ impl SeedSample<'_> {
             .and_then(Weakness::fixed_by)
     }
 
-    /// Looks for a better explanation if the fix for `weakness` is a timing rule that only makes
-    /// the violation rarer.
+    /// Looks for a better explanation than `weakness`, in case its fix only changes the timing and
+    /// makes the violation rarer.
     fn better_than(&self, plan: &Plan, weakness: &Weakness) -> Option<&'static Weakness> {
         let changed = with_change(plan, weakness.ends.filter(|it| it.rule.affects_only_timing())?)?;
         let others: Vec<RuleChange> =
@@ -330,8 +328,7 @@ impl SeedSample<'_> {
         Weakness::fixed_by(change)
     }
 
-    /// Looks for a small set of known weaknesses whose fixes remove the violation only in
-    /// combination.
+    /// Looks for a small set of known weaknesses that must all be fixed to remove the violation.
     fn several_known(&self, plan: &Plan) -> Option<Vec<&'static Weakness>> {
         const FEW: usize = 4;
         let changes: Vec<RuleChange> = self.fixes().collect();
@@ -343,8 +340,7 @@ impl SeedSample<'_> {
             return None;
         }
         while needed.len() < FEW {
-            // Use bisection to find the next fix that is still required when all earlier fixes are
-            // applied.
+            // Bisect to find the next required fix, with the ones found so far applied.
             let is_fixed = |count| {
                 let changed = with(&needed, count);
                 !self.failing.iter().any(|&seed| self.violates(&changed, seed))
@@ -357,8 +353,8 @@ impl SeedSample<'_> {
         None
     }
 
-    /// Looks for any other rule change that removes the violation. Changes that are already present
-    /// in one of the affected `versions` are skipped.
+    /// Looks for any other rule change that removes the violation. Skips changes that one of the
+    /// affected `versions` already includes.
     fn other(
         &self,
         plan: &Plan,

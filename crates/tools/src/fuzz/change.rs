@@ -70,8 +70,8 @@ impl RuleChange {
         having.map(|(name, _)| *name).collect()
     }
 
-    /// Returns true if this change is included in exactly those versions that are not in
-    /// `versions`. Returns false if there are no such versions.
+    /// Returns true if `versions` are the only versions that lack this change, and at least one
+    /// version has it.
     pub(super) fn is_in_all_but(self, versions: &[&str]) -> bool {
         let names = Version::ALL.iter().map(|(name, _)| *name);
         let others: Vec<&str> = names.filter(|name| !versions.contains(name)).collect();
@@ -102,8 +102,8 @@ pub(super) fn custom_override_reverts(plan: &Plan) -> Vec<RuleChange> {
     override_reverts(plan).filter(|it| !fixes.contains(it)).collect()
 }
 
-/// Returns the changes that revert all known fixes, or `None` if the plan does not enable all of
-/// the fixes.
+/// Returns the changes that revert the known fixes. Returns `None` unless the plan enables every
+/// known fix.
 pub(super) fn known_fix_reverts(plan: &Plan) -> Option<Vec<RuleChange>> {
     let version = plan.nodes.first()?.config.version;
     let baseline = version.changes().fold(version, |baseline, (rule, has)| match has {

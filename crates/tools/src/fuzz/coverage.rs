@@ -1,5 +1,5 @@
-//! Measures protocol coverage. Counting how often each protocol decision is made shows which parts
-//! of the protocol a campaign never exercised.
+//! Measures protocol coverage by counting protocol decisions. This shows which parts of the
+//! protocol a campaign never exercised.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,8 +41,7 @@ rule_hits! {
     SuspicionOver: "PFAIL is cleared before a quorum is reached",
     /// Failure reports reach the quorum (§6.3).
     Failure: "a quorum of failure reports turns PFAIL into FAIL",
-    /// A node is marked as FAIL because of a FAIL message, without the receiver reaching a quorum
-    /// itself (§5.10).
+    /// A node is marked as FAIL by a FAIL message rather than by a local quorum (§5.10).
     FailureTold: "a node is marked as FAIL by a FAIL message",
     /// The FAIL flag is cleared (§6.5).
     FailureOver: "FAIL is cleared",

@@ -1,9 +1,8 @@
 //! Finds the cause of a violation that is too rare to reproduce with other seeds.
 //!
-//! A run with a changed rule is identical to the original run until the rule first takes effect.
-//! The original run is therefore replayed up to that point and then continued with new seeds. The
-//! rule is the cause if enough of the new seeds trigger the violation with the original rule, and
-//! none of them triggers it with the changed rule.
+//! Changing a rule does not affect a run until the rule first applies. The run is therefore
+//! replayed up to that point and continued with new seeds. The rule is the cause if enough seeds
+//! trigger the violation without the change, and none trigger it with the change.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -22,11 +21,11 @@ use sim_store::time::{EventId, Span, Time};
 
 /// Runs that diverge within this interval of each other are treated as tied.
 const TIE_WINDOW: Span = Span::millis(50);
-/// The maximum number of seeds to try from each point of divergence.
+/// The maximum number of seeds to try per divergence point.
 const LATE_SEEDS: u64 = 128;
 
-/// Of the changes that prevent the violation, returns the one that takes effect latest in the run.
-/// In a tie, the earlier entry in `changes` wins.
+/// Finds the changes that prevent the violation, and returns the last one to take effect during the
+/// run. Ties go to the earlier entry in `changes`.
 pub(super) fn last_that_prevents(
     plan: &Plan,
     target: &Signature,
@@ -45,7 +44,7 @@ pub(super) fn last_that_prevents(
         let (begin, change, changed) = left.remove(next);
         let seeds = Reseed::From(begin + Span::micros(1));
         let runs = SeedSample::gather(plan, target, seeds, LATE_SEEDS, SAMPLE_SIZE);
-        // Reseeding at an earlier point would reproduce the violation even less often.
+        // Give up, since reseeding earlier would make the violation even harder to reproduce.
         if !runs.is_sufficient() {
             return None;
         }

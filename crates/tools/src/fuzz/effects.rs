@@ -24,7 +24,7 @@ pub struct RuleEffect {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RuleEffects {
     pub plans: u64,
-    /// The number of violations without any rule change.
+    /// The baseline number of violations.
     pub breaches: u64,
     /// The applicable changes, sorted by the number of violations removed, highest first.
     pub effects: Vec<RuleEffect>,
@@ -64,8 +64,7 @@ impl Campaign {
     }
 }
 
-/// The violations found in one test case without any changes, followed by the violations found with
-/// each rule change.
+/// The baseline violations of one test case, and its violations under each rule change.
 type PlanResults = (BTreeSet<Signature>, Vec<(RuleChange, BTreeSet<Signature>)>);
 
 impl RuleEffects {

@@ -10,13 +10,13 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
-/// The number of failing runs to collect. With this many, the probability that an irrelevant change
-/// makes all of them pass is below 0.1%.
+/// The number of failing runs to collect. At this sample size, an irrelevant change has less than a
+/// 0.1% chance of making them all pass.
 pub(super) const SAMPLE_SIZE: usize = 8;
 /// The minimum number of failing runs needed to determine a cause.
 const MIN_SAMPLE_SIZE: usize = 5;
 
-/// Yields the seed `own`, followed by all other seeds in `1..=others`.
+/// Yields `own` first, then the remaining seeds in `1..=others`.
 pub(super) fn own_seed_and_others(own: u64, others: u64) -> impl Iterator<Item = u64> {
     std::iter::once(own).chain((1..=others).filter(move |&seed| seed != own))
 }
@@ -28,7 +28,7 @@ pub(super) enum Reseed {
     From(Time),
 }
 
-/// The seeds tried for a test case, split by whether they trigger the target violation.
+/// The seeds tried for a test case, split into failing and passing seeds.
 pub(super) struct SeedSample<'a> {
     pub target: &'a Signature,
     seeds: Reseed,
@@ -50,7 +50,7 @@ impl SeedSample<'_> {
             own_seed_and_others(plan.header.seed.0, count.saturating_sub(1)).collect();
         let mut left = &seeds[..];
         while evidence.failing.len() < enough && !left.is_empty() {
-            // Run at least as many seeds as are still needed, and enough to keep all threads busy.
+            // Size the batch to cover the failures still needed and to keep all threads busy.
             let count = (enough - evidence.failing.len()).max(rayon::current_num_threads());
             let (batch, others) = left.split_at(count.min(left.len()));
             left = others;

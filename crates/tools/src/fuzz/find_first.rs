@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// Returns the result of `check` for the first item where it is `Some`. The result does not depend
-/// on the number of threads.
+/// Returns the first `Some` that `check` produces, in item order. The result does not depend on the
+/// number of threads.
 ///
 /// Threads claim items in order, so little work is wasted on items after the first match. In
 /// contrast, Rayon's `find_first` splits the slice, so some threads start in the middle.

@@ -123,8 +123,8 @@ impl FaultKind {
         FaultKind::all().find(|kind| kind.name() == name)
     }
 
-    /// Returns the kind that `FaultKind::of` reports for the steps generated from this kind. All
-    /// kinds of partition generate the same step, so they cannot be told apart.
+    /// Returns the kind that `FaultKind::of` would report for this fault. All partition kinds
+    /// generate the same step, so they cannot be told apart.
     #[must_use]
     pub fn in_a_script(self) -> FaultKind {
         match self {

@@ -21,19 +21,18 @@ pub struct Weakness {
     pub link: String,
     /// The rule change that fixes the weakness, or `None` for a protocol limitation.
     pub ends: Option<RuleChange>,
-    /// The violations that this weakness can cause. If fixing this weakness also removes some other
-    /// violation, then that violation is either sensitive to timing or caused by a new weakness.
+    /// The violations that this weakness can cause. Any other violation that its fix removes is
+    /// either timing-sensitive or caused by a new weakness.
     #[serde(default)]
     can_break: Vec<SignaturePattern>,
-    /// Whether the weakness requires a rare event. Such weaknesses are checked before all others.
+    /// Whether the weakness is only triggered by a rare event. These weaknesses are checked first.
     #[serde(default)]
     is_special: bool,
-    /// The signatures that are attributed to this protocol limitation if no rule change removes the
-    /// violation.
+    /// Signatures to attribute to this protocol limitation when no rule change fixes the violation.
     #[serde(default)]
     breaks: Vec<Signature>,
-    /// The signatures that are attributed to this protocol limitation even if an unrelated rule
-    /// change removes the violation.
+    /// Signatures to attribute to this protocol limitation even when an unrelated rule change
+    /// removes the violation.
     #[serde(default)]
     always: Vec<Signature>,
 }
@@ -88,7 +87,7 @@ impl Weakness {
         Weakness::candidates_for(signature).filter_map(|weakness| weakness.ends)
     }
 
-    /// Like `fixes_for`, but only for weaknesses that require a rare event.
+    /// Like `fixes_for`, but limited to weaknesses that are triggered by a rare event.
     pub(super) fn special_fixes_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
         let special = Weakness::candidates_for(signature).filter(|weakness| weakness.is_special);
         special.filter_map(|weakness| weakness.ends)
@@ -105,8 +104,8 @@ impl Weakness {
         Weakness::certain_limitation_for(signature).or_else(|| ALL.iter().find(breaks))
     }
 
-    /// Returns the protocol limitation that explains `signature` regardless of whether a rule
-    /// change removes the violation.
+    /// Returns the protocol limitation that always explains `signature`, even if a rule change
+    /// removes the violation.
     #[must_use]
     pub fn certain_limitation_for(signature: &Signature) -> Option<&'static Weakness> {
         ALL.iter().find(|weakness| weakness.always.contains(signature))

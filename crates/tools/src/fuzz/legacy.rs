@@ -1,4 +1,4 @@
-//! The messages that identified violations before violations had IDs.
+//! Legacy messages, which identified violations before IDs were introduced.
 //!
 //! Campaign directories saved in format version 1 contain these messages, both in `campaign.json`
 //! and in the directory names of findings. The messages are persisted data, so they must not be

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::fuzz::legacy;
 use sim_engine::invariants::{Invariant, Violation, violation_id, violation_message};
 
-/// An invariant and the kind of violation, without times or nodes.
+/// Identifies a violation by its invariant and kind, ignoring times and nodes.
 ///
 /// A signature is displayed as `invariant: message` and stored as `invariant: id`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

@@ -24,13 +24,13 @@ pub struct Tally {
     pub writes: WritesDone,
     #[serde(default)]
     pub served_twice: ServedTwice,
-    /// The number of times that each protocol decision was made.
+    /// How many times each protocol decision was made.
     #[serde(default)]
     pub reached: BTreeMap<RuleHit, u64>,
-    /// The number of times that each invariant was checked.
+    /// How many times each invariant was checked.
     pub examined: BTreeMap<Invariant, u64>,
     pub broken: BTreeMap<Signature, Hits>,
-    /// The subset of `broken` that occurs only with the profile's rule overrides.
+    /// The violations in `broken` that only occur with the profile's rule overrides.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub altered: BTreeMap<Signature, Hits>,
 }
@@ -50,7 +50,7 @@ impl ServedTwice {
     }
 }
 
-/// The test cases that triggered one signature.
+/// The test cases that triggered a given signature.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hits {
     pub count: u64,

@@ -21,7 +21,7 @@ const OTHER_SEEDS: u64 = 4;
 pub(super) struct TriageRuns<'a> {
     /// `None` if the test case fails to load.
     plan: Option<Plan>,
-    /// The known fixes that have an effect on this test case.
+    /// The known fixes that affect this test case.
     changes: Vec<RuleChange>,
     targets: &'a [&'a Signature],
     /// Caches the violations found in each run, keyed by the indices of the applied changes and the
@@ -39,9 +39,9 @@ impl<'a> TriageRuns<'a> {
         TriageRuns { plan, changes, targets, broken: BTreeMap::new() }
     }
 
-    /// Returns true if the violation disappears when all `fixes` are applied together. Only the
-    /// original seed is tried, since this check runs often and a missed weakness usually appears in
-    /// other test cases.
+    /// Returns true if applying all `fixes` together removes the violation. This check runs often,
+    /// so it only tries the original seed. A weakness that is missed here usually shows up in other
+    /// test cases.
     pub(super) fn is_fixed_by(&mut self, fixes: &[RuleChange], target: &Signature) -> bool {
         let indices = self.indices_of(fixes);
         !indices.is_empty() && self.is_fixed(&indices, 0, target)
@@ -82,8 +82,9 @@ impl<'a> TriageRuns<'a> {
     }
 }
 
-/// Returns the violations in `broken` that are caused by rule overrides. A violation qualifies if,
-/// without the overrides, it does not occur with the original seed or with a few other seeds.
+/// Returns the violations in `broken` that are caused by rule overrides. The plan is rerun without
+/// the overrides, using the original seed and a few others. Violations that still occur are
+/// excluded.
 pub(super) fn caused_by_overrides(
     plan: &Plan,
     mut broken: BTreeSet<Signature>,
@@ -103,9 +104,8 @@ pub(super) fn caused_by_overrides(
     broken
 }
 
-/// Uses bisection to find the shortest prefix of a list of `all` changes that removes a violation,
-/// and returns the index of the last change in that prefix. Returns `None` if even the full list
-/// does not remove the violation.
+/// Bisects a list of `all` changes to find the shortest prefix that removes a violation. Returns
+/// the index of the last change in that prefix, or `None` if even the full list does not help.
 ///
 /// `is_fixed(n)` must return true if the first `n` changes remove the violation.
 pub(super) fn bisect_fixes(all: usize, mut is_fixed: impl FnMut(usize) -> bool) -> Option<usize> {

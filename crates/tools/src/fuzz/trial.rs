@@ -84,8 +84,7 @@ pub fn judge_to_the_end(plan: &Plan) -> TrialResult {
     run(plan, false)
 }
 
-/// Returns the subset of `targets` that [`judge`] would report, stopping as soon as all of them
-/// have occurred.
+/// Returns the `targets` that [`judge`] would report. Stops early once all of them have occurred.
 pub(super) fn triggered(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signature> {
     run_for(plan, targets, options(true), None).broken
 }
@@ -101,13 +100,13 @@ pub(super) fn violates(plan: &Plan, target: &Signature, until: Option<Time>) -> 
     let run =
         |ends_at_rest| run_for(plan, &[target], Options { until, ..options(ends_at_rest) }, None);
     let early = run(true);
-    // The two runs are identical up to the point where the first run would stop early. If the
-    // violation occurs before that point, the second run is unnecessary.
+    // Both runs are identical until the first one stops early. If the violation occurred before
+    // then, skip the second run.
     !early.broken.is_empty() && (early.is_cut_short || !run(false).broken.is_empty())
 }
 
-/// Returns the time at which `plan` triggers `target`, or `None` if it does not. Returns
-/// `Some(None)` if the violation is a missed deadline and is not tied to an event.
+/// Returns when `plan` triggers `target`, or `None` if it never does. Returns `Some(None)` if the
+/// violation is a missed deadline rather than a specific event.
 pub(super) fn violation_time(plan: &Plan, target: &Signature) -> Option<Option<Time>> {
     let is_broken = |report: &Report| report.violations().any(|it| target.is_of(it));
     let report = runner::run_until_violation(plan, &options(true), None, &is_broken).report?;
@@ -122,7 +121,7 @@ pub(super) fn event_count(plan: &Plan) -> u64 {
 
 /// The result of a run that looks only for specific violations.
 struct TargetedRun {
-    /// The targets that occurred.
+    /// The target violations that occurred.
     broken: BTreeSet<Signature>,
     /// Whether the run stopped early because all targets had occurred.
     is_cut_short: bool,

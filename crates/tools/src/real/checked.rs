@@ -163,7 +163,7 @@ impl CheckedConnection {
         Ok(())
     }
 
-    /// Sleeps until one of the connections is ready, or until the timeout.
+    /// Blocks until a connection is ready or the timeout expires.
     pub(crate) fn wait_for_any<'c>(all: impl Iterator<Item = &'c Self>, timeout: Duration) {
         let interest = |it: &'c Self| {
             let writes = if it.unsent.is_empty() { PollFlags::empty() } else { PollFlags::OUT };
@@ -207,7 +207,7 @@ impl CheckedCli {
         let mut command = Command::new(path);
         command.args(arguments).current_dir(group.directory()).env("HOME", group.directory());
         for brand in ["REDISCLI", "VALKEYCLI"] {
-            // The user's history and preferences must neither affect the run nor be changed by it.
+            // Isolate the run from the user's history and preference files.
             command.env(format!("{brand}_HISTFILE"), "/dev/null");
             command.env(format!("{brand}_RCFILE"), "/dev/null");
             command.env_remove(format!("{brand}_AUTH"));

@@ -19,10 +19,9 @@ use rustix::termios::{tcgetpgrp, tcsetpgrp};
 use crate::real::group::GuardedGroup;
 use crate::real::{POLL_INTERVAL, RealError};
 
-/// The time between a forwarded signal and SIGKILL.
+/// The grace period between forwarding a signal and sending SIGKILL.
 pub const GRACE: Duration = Duration::from_secs(10);
-/// The time between SIGTERM and SIGKILL for processes that are still running after the command has
-/// exited.
+/// The grace period between SIGTERM and SIGKILL for processes that outlive the command.
 const LEFTOVER_GRACE: Duration = Duration::from_secs(2);
 /// Shells report death by a signal as 128 plus the signal number.
 const SIGNAL_BASE: i32 = 128;
@@ -35,15 +34,14 @@ pub struct SupervisedCommand {
     group: Option<GuardedGroup>,
     pid: Pid,
     exit_code: Option<u8>,
-    /// Child processes that do not belong to the command. These are the guard process and any
-    /// children inherited through `exec`.
+    /// Unrelated child processes: the guard process and any children inherited through `exec`.
     unrelated: BTreeSet<i32>,
     /// The termination signal that was sent, and the deadline for SIGKILL.
     termination: Option<(Signal, Instant)>,
     /// The processes outside the group that have already been sent the termination signal.
     signalled: BTreeSet<i32>,
     terminal: Option<File>,
-    /// A process group that cannot continue until it becomes the terminal's foreground group.
+    /// A process group that is waiting to be moved to the foreground.
     wants_terminal: Option<Pid>,
     has_terminal: bool,
 }
@@ -154,8 +152,8 @@ impl SupervisedCommand {
         }
     }
 
-    /// Returns the command's process and its orphaned descendants. Every other live process of the
-    /// command is a descendant of one of these.
+    /// Returns the command's process and its orphaned descendants. All of the command's other
+    /// processes descend from these.
     fn alive(&self) -> Vec<Pid> {
         let mut alive = children();
         alive.retain(|pid| *pid != self.pid && !self.unrelated.contains(&pid.as_raw_pid()));
@@ -171,8 +169,8 @@ impl SupervisedCommand {
                 Some(Signal::TTIN | Signal::TTOU) => {
                     self.wants_terminal = process::getpgid(Some(pid)).ok();
                 }
-                // Ctrl-Z was only delivered to the command, but the shell is waiting for this
-                // process to stop.
+                // Only the command received the Ctrl-Z. Stop this process too, because the shell is
+                // waiting for it.
                 Some(Signal::TSTP) if self.has_terminal => {
                     self.take_back_terminal();
                     let _ = process::kill_current_process_group(Signal::TSTP);
@@ -187,9 +185,8 @@ impl SupervisedCommand {
         }
     }
 
-    /// Makes the command the foreground job once it tries to use the terminal. Until then, the
-    /// terminal stays with the job that this process belongs to, so a pager or a calling script
-    /// still receives Ctrl-C.
+    /// Makes the command the foreground job once it tries to use the terminal. Until then, this
+    /// process's job keeps the terminal, so a pager or calling script still receives Ctrl-C.
     fn hand_over_terminal(&mut self) {
         let (Some(terminal), Some(group)) = (&self.terminal, self.wants_terminal) else { return };
         let is_foreground = self.has_terminal || tcgetpgrp(terminal) == Ok(process::getpgrp());

@@ -58,7 +58,7 @@ pub enum RealError {
     /// The allowlist rejected input before it reached a process.
     #[error("{0}: {reason}", reason = .0.reason)]
     NotAllowed(#[from] allowlist::NotAllowed),
-    /// The allowlist rejected a step that contains values that were only known at run time.
+    /// The allowlist rejected a step at run time, after its placeholders were filled in.
     #[error("`{step}`: {refusal}: {}", refusal.reason)]
     StepNotAllowed {
         /// The text of the step.

@@ -32,7 +32,7 @@ const ID_IN_MESSAGE: Range<usize> = 40..80;
 const REPLICA_PORT_MARKER: &[u8] = b"listening-port\r\n";
 /// The argument that precedes the importing node's ID during an atomic slot migration.
 const IMPORTER_ID_MARKER: &[u8] = b"NODE-ID\r\n";
-/// The number of reads at the start of a connection that are inspected to identify the sender.
+/// How many reads to inspect when identifying the sender on a new connection.
 const IDENTIFYING_READS: u32 = 4;
 /// The sentinel node number for a client, or for a sender that has not been identified yet.
 const CLIENT: u32 = u32::MAX;
@@ -174,12 +174,13 @@ impl SharedPaths {
         self.paths.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Blocks until data sent now would be delivered. Returns `None` if the network shuts down.
+    /// Blocks for as long as the network would delay data on this path. Returns `None` if the
+    /// network shuts down.
     fn wait_for_delivery(&self, from: Site, to: Site) -> Option<()> {
         let sent = Instant::now();
         self.wait_for_retry(DATA_RETRY, |paths| !paths.between(from, to).is_closed())?;
         let delay = self.lock().between(from, to).delay;
-        // The clock's nanoseconds are random enough for jitter.
+        // The nanosecond part of the clock is random enough for jitter.
         let jitter = u64::from(sent.elapsed().subsec_nanos()) % (delay.high.0 - delay.low.0 + 1);
         thread::sleep(Duration::from_micros(delay.low.0 + jitter));
         Some(())
@@ -223,7 +224,7 @@ impl SharedPaths {
         }
     }
 
-    /// Sleeps for `span`, returning early if the network shuts down.
+    /// Sleeps for `span`, or until the network shuts down.
     fn wait(&self, span: Duration) {
         let end = Instant::now() + span;
         while !self.is_shut_down.load(Ordering::Relaxed) && Instant::now() < end {

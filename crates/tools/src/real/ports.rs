@@ -9,7 +9,7 @@ use crate::real::RealError;
 /// The range of client ports. It is chosen so that the bus ports, which are 10000 higher, stay
 /// below the usual ephemeral port range.
 const PORTS: Range<u16> = 11_000..22_768;
-/// The distance from a server's client port to its cluster bus port.
+/// The offset of the cluster bus port from the client port.
 pub const BUS_OFFSET: u16 = 10_000;
 
 /// The number of ports tried so far. The search starts at an offset derived from the PID, so that

@@ -81,7 +81,7 @@ impl Display for VerifyReport<'_> {
 /// A predicate that selects the topics of one kind.
 type IsKind = fn(&Topic) -> bool;
 
-/// The kinds of text that are compared, with their row labels.
+/// The categories of output to compare, with their row labels.
 const KINDS: [(&str, IsKind); 3] = [
     ("command output", |topic| matches!(topic, Topic::Output(..))),
     ("final cluster state", |topic| matches!(topic, Topic::Nodes(_))),

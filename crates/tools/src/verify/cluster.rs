@@ -35,7 +35,7 @@ use sim_store::time::Wall;
 
 /// The timeout for a query to a node.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout for the cluster to become healthy before the script starts.
+/// How long to wait for the cluster to become healthy before starting the script.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The minimum time that a settled cluster stays idle before the script starts.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);

@@ -16,7 +16,7 @@ use sim_store::slot::SlotSet;
 use sim_store::text::log::Role;
 use sim_store::time::Wall;
 
-/// A source of text that is compared between runs.
+/// A source of output to compare between runs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
     /// The output of a command, identified by its index in the script and its command line.
@@ -33,7 +33,7 @@ pub struct Evidence {
     pub ending: Ending,
     /// The error message, if the run failed.
     pub failure: Option<String>,
-    /// The distinct masked lines of each topic.
+    /// The masked, deduplicated lines for each topic.
     pub said: BTreeMap<Topic, BTreeSet<String>>,
     /// The value of each measure in microseconds, or `None` if its event did not occur.
     pub times: Vec<Option<u64>>,
@@ -114,7 +114,8 @@ impl Collector {
         }
     }
 
-    /// Replaces the lines collected for a node with its complete log since the start of the script.
+    /// Replaces a node's collected log lines. `lines` must cover everything since the script
+    /// started.
     pub(super) fn put_log(&mut self, node: usize, lines: Vec<String>) {
         let lines = lines.into_iter().map(|line| (Wall(0), line));
         self.logs.insert(node, lines.collect());
@@ -149,7 +150,7 @@ impl Collector {
     }
 }
 
-/// Returns true for log messages that depend on the host, its files or the build, which are not
+/// Returns true if a log message depends on the host, its files or the build. Such messages are not
 /// compared.
 fn is_host_specific(line: &str) -> bool {
     const PREFIXES: [&str; 30] = [

@@ -54,7 +54,7 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{Span, Time, Wall};
 
-/// The parameters for comparing a scenario on real servers and in the simulator.
+/// The parameters for comparing real and simulated runs of a scenario.
 #[derive(Debug)]
 pub struct Verification<'a> {
     pub plan: &'a Plan,
@@ -95,7 +95,7 @@ impl Verification<'_> {
         first: Seed,
         done: &(dyn Fn() + Sync),
     ) -> Result<Comparison, RealError> {
-        // The time at which a real server processes CLUSTER MEET cannot be observed.
+        // There is no way to observe when a real server processes CLUSTER MEET.
         let is_observable = |measure: &Measure| match measure.quantity {
             Quantity::Time(course) => {
                 course.from != Event::Deed(sweep::event::MeasuredAction::Meet)

@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The timeout for a single poll.
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The parts of a node's state that the measures depend on.
+/// The node state needed to compute the measures.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct PolledState {
     myself: Option<NodeId>,
@@ -37,11 +37,11 @@ struct PolledState {
     peers: BTreeMap<NodeId, (bool, bool, bool)>,
 }
 
-/// An event that is recorded directly instead of being detected by polling.
+/// An event that is recorded directly rather than detected by polling.
 #[derive(Debug, Clone)]
 pub(super) enum RecordedEvent {
     Fault(Fault),
-    /// A replica started an election in this epoch, according to its log.
+    /// A replica logged the start of an election in this epoch.
     Election(NodeNo, u64),
 }
 
@@ -94,7 +94,7 @@ impl NodePoller {
         NodePoller { started, entries, is_stopped, threads }
     }
 
-    /// Waits until `nodes` nodes have been polled once, or until the poll timeout.
+    /// Waits for the first poll result from each node, up to the poll timeout.
     pub(super) fn wait_for_first_polls(&self, nodes: usize) {
         let end = Instant::now() + POLL_TIMEOUT;
         while lock(&self.entries).len() < nodes && Instant::now() < end {

@@ -19,8 +19,8 @@ use sim_scenario::step::{CliRunMode, Command, RedisCli, Step};
 use sim_scenario::template::BoundValue;
 use sim_store::id::Endpoint;
 
-/// The first placeholder port. A scenario that happens to use a placeholder port passes this check,
-/// but is still refused at run time.
+/// The first placeholder port. If a scenario happens to use a placeholder port, it passes this
+/// check but is still rejected at run time.
 const FIRST_PORT: u16 = 43_211;
 
 /// Returns the parts of a scenario that must not reach real processes.
@@ -39,8 +39,8 @@ pub(super) fn not_allowed(plan: &Plan) -> Vec<Diagnostic> {
     run.found
 }
 
-/// Returns an error for each address that is outside the scenario's cluster and that simulated
-/// nodes would pass on to a real server through gossip.
+/// Returns an error for each address outside the scenario's cluster that simulated nodes would
+/// gossip to a real server.
 #[must_use]
 pub fn foreign_addresses(plan: &Plan) -> Vec<Diagnostic> {
     let allowlist = Allowlist::new(plan.nodes.iter().map(|node| node.address));
@@ -136,7 +136,7 @@ impl DryRun<'_> {
         let cli = self.addresses.redis_cli(connected.as_ref().unwrap_or(cli));
         let input = self.allowlist.cli_arguments(&cli.words).unwrap_or_else(|refusal| {
             self.report(Err(refusal), span);
-            // Go on to check the input lines, so that all errors are reported at once.
+            // Keep checking the input lines, so that all errors are reported at once.
             if cli.is_session() { CliInput::Commands } else { CliInput::Data }
         });
         for typed in &cli.typed {

@@ -14,23 +14,22 @@ pub enum Significance {
     TooFewRuns,
 }
 
-/// The minimum number of simulated runs needed to detect a significant difference from a single
-/// real run.
+/// The minimum number of simulated runs for a significance test with only one real run.
 pub const SEEDS_MIN: usize = 50;
 /// The minimum sample size for comparing distributions.
 const RUNS_MIN: usize = 8;
 /// The significance level for comparing how often a line occurs. It is strict because each
 /// comparison tests many lines.
 const LINE_ALPHA: f64 = 0.000_1;
-/// The significance level for a line that appears in all simulated runs or in none.
+/// The significance level used when the simulated runs all agree on a line.
 const UNANIMOUS_LINE_ALPHA: f64 = 0.01;
 /// The Kolmogorov-Smirnov critical value for a significance level of 0.001.
 const KS_CRITICAL_VALUE: f64 = 1.95;
-/// Timing differences below this are attributed to scheduling and the polling interval.
+/// Smaller timing differences are treated as noise from scheduling and polling.
 const JITTER: Span = Span::millis(40);
 
-/// Uses a binomial test to compare how often something occurred in real and simulated runs. It
-/// occurred in `real` out of `runs` real runs, and in `simulated` out of `all` simulated runs.
+/// Compares a real frequency (`real` out of `runs`) with a simulated one (`simulated` out of
+/// `all`), using a binomial test.
 #[must_use]
 pub fn share(real: usize, runs: usize, simulated: usize, all: usize) -> Significance {
     let chance = (simulated as f64 + 0.5) / (all as f64 + 1.0);

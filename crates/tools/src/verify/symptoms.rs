@@ -12,16 +12,16 @@ use sim_store::rules::majority;
 /// An estimate of how often real servers violate an invariant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RealReproduction {
-    /// Too few simulated runs violate the invariant to identify its symptoms. The value is the
-    /// number of violating runs.
+    /// Too few simulated runs violate the invariant, so its symptoms cannot be identified. The
+    /// value is the number of violating runs.
     TooRare(usize),
-    /// Runs with and without the violation are indistinguishable from the outside.
+    /// A violating run produces no observable symptoms.
     NoSign,
     /// The number of real runs that show the symptoms, and the total number of real runs.
     Seen(usize, usize),
-    /// Nearly all simulated runs violate the invariant, so there is no baseline to compare with.
-    /// The values are the number of real runs that ended in the same state as the violating runs,
-    /// and the total number of real runs.
+    /// Nearly all simulated runs violate the invariant, so there is no baseline. Holds the number
+    /// of real runs whose final state matches the violating runs, and the total number of real
+    /// runs.
     EndedAlike(usize, usize),
 }
 
@@ -31,18 +31,19 @@ const MIN_FREQUENCY_GAP: f64 = 0.8;
 /// The minimum number of passing runs needed for a baseline.
 const MIN_PASSING_RUNS: usize = 10;
 
-/// The lines whose presence or absence indicates a violation.
+/// The output lines used to detect a violation. A missing line can also be a symptom.
 #[derive(Debug)]
 pub(super) struct Symptoms<'a> {
-    /// Each entry holds a topic, a line, and whether the line is present in violating runs.
+    /// Each entry is a topic, a line, and a flag that is true if failing runs contain the line.
     lines: Vec<(&'a Topic, &'a str, bool)>,
-    /// True if the lines distinguish violating runs from passing runs. Otherwise they only describe
-    /// the final state of the violating runs.
+    /// True if the lines distinguish failing runs from passing runs. If false, they only describe
+    /// the final state of the failing runs.
     pub(super) are_distinctive: bool,
 }
 
 impl<'a> Symptoms<'a> {
-    /// Derives the symptoms from violating and passing runs. Returns `None` if there are none.
+    /// Derives the symptoms by comparing failing and passing runs. Returns `None` if no symptoms
+    /// are found.
     pub(super) fn of(violating: &'a [Evidence], passing: &'a [Evidence]) -> Option<Symptoms<'a>> {
         let (in_violating, in_passing) = (line_frequencies(violating), line_frequencies(passing));
         let are_distinctive = passing.len() >= MIN_PASSING_RUNS;
@@ -72,8 +73,8 @@ impl<'a> Symptoms<'a> {
         (!lines.is_empty()).then_some(Symptoms { lines, are_distinctive })
     }
 
-    /// Returns true if `run` shows a majority of the symptoms. If there was no baseline, it must
-    /// show all of them.
+    /// Returns true if `run` shows most of the symptoms. Without a baseline, all symptoms are
+    /// required.
     pub(super) fn matches(&self, run: &Evidence) -> bool {
         let has = |topic: &Topic, line: &str| {
             run.said.get(topic).is_some_and(|lines| lines.contains(line))
@@ -87,7 +88,7 @@ impl<'a> Symptoms<'a> {
     }
 }
 
-/// Returns the fraction of runs that contain each log line and each final-state line.
+/// Returns the frequency of each log line and final-state line, as a fraction of `runs`.
 fn line_frequencies(runs: &[Evidence]) -> BTreeMap<(&Topic, &str), f64> {
     let mut counts: BTreeMap<(&Topic, &str), f64> = BTreeMap::new();
     let of_nodes = runs.iter().flat_map(|run| &run.said);

@@ -27,11 +27,11 @@ pub(super) struct RealTerminal {
     /// The simulated time it takes to type one line.
     typing: Span,
     typed_at: Option<Time>,
-    /// The length of the output up to the last prompt that was answered.
+    /// The output offset just past the last answered prompt.
     answered: usize,
-    /// Whether redis-cli reads until EOF and EOF has not been sent yet.
+    /// True if redis-cli is still waiting for EOF.
     awaits_end: bool,
-    /// A prompt for which the script has no input left.
+    /// A prompt that appeared after the script ran out of input.
     unanswered: Option<String>,
     pub(super) is_running: bool,
 }
@@ -107,7 +107,7 @@ impl RealTerminal {
     }
 }
 
-/// Returns true if the output ends with a prompt of redis-cli.
+/// Returns true if the output ends with a redis-cli prompt.
 fn is_prompt(shown: &str, is_session: bool) -> bool {
     let last = shown.rsplit('\n').next().unwrap_or_default();
     is_session && last.ends_with("> ")

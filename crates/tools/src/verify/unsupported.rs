@@ -12,8 +12,8 @@ use sim_store::time::Span;
 /// The largest cluster to run on real servers. Starting more would overload a typical machine.
 const NODES_MAX: usize = 100;
 
-/// Returns an error for each part of a scenario that is unsupported or not allowed on real servers,
-/// in file order.
+/// Returns an error, in file order, for each part of a scenario that is unsupported or not allowed
+/// on real servers.
 #[must_use]
 pub fn impossible(plan: &Plan) -> Vec<Diagnostic> {
     let mut found: Vec<Diagnostic> = plan.steps.iter().filter_map(of_step).collect();
@@ -33,7 +33,8 @@ pub fn impossible(plan: &Plan) -> Vec<Diagnostic> {
         found.push(refused("clock-offset", whole_file, label));
     }
     found.extend(not_allowed(plan));
-    // Report a repeated step or a shared directive only once.
+    // Report each source span only once, even if the step is repeated or several nodes share the
+    // directive.
     found.sort_by_key(|diagnostic| diagnostic.span.start);
     found.dedup_by(|later, first| later.span == first.span && !first.span.is_empty());
     found

@@ -38,7 +38,7 @@ pub enum Advice {
     /// Run CLUSTER FAILOVER FORCE on replicas that have automatic failover disabled.
     Force {
         replicas: Vec<NodeNo>,
-        /// The time from the command until all slots are available.
+        /// The recovery time, measured from the CLUSTER FAILOVER FORCE command.
         served_after: SortedSample<Span>,
         lost: SortedSample<u64>,
     },
@@ -51,24 +51,24 @@ pub enum Advice {
     },
     /// Restart the failed nodes.
     Start {
-        /// The time from the restart until all slots are available.
+        /// The recovery time, measured from the restart.
         served_after: SortedSample<Span>,
         lost: SortedSample<u64>,
-        /// Whether the restart loses no writes when AOF is enabled.
+        /// Whether enabling AOF prevents the restart from losing writes.
         is_fine_with_aof: bool,
     },
     /// Set `cluster-require-full-coverage no`, so that the unaffected slots stay available.
     ServeTheRest {
-        /// The time from the change until the unaffected slots are available.
+        /// How long the unaffected slots take to come back after the setting is changed.
         served_after: SortedSample<Span>,
     },
-    /// Restart the failed nodes soon, because these masters have no replica in the meantime.
+    /// Restart the failed nodes soon, because these masters have no replica until then.
     StartSoon(Vec<NodeNo>),
     /// Before planned maintenance, run CLUSTER FAILOVER on these replicas so that no master is
     /// stopped.
     FailOverFirst {
         replicas: Vec<NodeNo>,
-        /// The outage that remains with this mitigation.
+        /// The remaining downtime with this mitigation applied.
         outage: SortedSample<Span>,
         lost: SortedSample<u64>,
     },
@@ -83,12 +83,12 @@ pub enum Advice {
     AddReplica(NodeNo, IpAddr),
     /// Set `appendonly yes`, so that a restarted master keeps its recent writes.
     AppendOnly {
-        /// The number of acknowledged writes still lost with AOF enabled.
+        /// The number of acknowledged writes that are lost even with AOF enabled.
         lost: SortedSample<u64>,
     },
     /// Set `min-replicas-to-write 1` and `min-replicas-max-lag 2`.
     MinReplicas {
-        /// The number of acknowledged writes still lost with these settings.
+        /// The number of acknowledged writes that are lost even with these settings.
         lost: SortedSample<u64>,
     },
 }
@@ -169,7 +169,7 @@ impl Advisor<'_> {
     }
 
     /// Simulates the fault with a mitigation. Returns `None` if a run fails or the scenario is
-    /// invalid. If the scenario is invalid, the error is recorded in `untested`.
+    /// invalid. Validation errors are recorded in `untested`.
     fn attempt(&self, change: &Mitigation) -> Option<Trial> {
         self.attempt_on(self.question, change)
     }

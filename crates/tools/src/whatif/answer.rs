@@ -9,8 +9,8 @@ use sim_scenario::plan::Plan;
 use sim_store::rules::majority;
 use sim_store::time::Span;
 
-/// Two outages that differ by less than this are considered equally long, because clients wait up
-/// to a second before retrying.
+/// Outage durations within this tolerance are treated as equal, because clients wait up to a second
+/// before retrying.
 const OUTAGE_TOLERANCE: Span = Span::secs(1);
 
 /// The result of a what-if analysis.
@@ -22,21 +22,21 @@ pub struct Answer {
     /// The indices of the masters that were hit directly. A master counts as hit if it is down at
     /// the end, was replaced, or had a longer outage than the other masters.
     pub hit: Vec<usize>,
-    /// The indices of the remaining masters that own slots.
+    /// The indices of the other slot-owning masters.
     pub others: Vec<usize>,
     /// The mitigations that were tested, in display order.
     pub advice: Vec<Advice>,
-    /// The errors from mitigations that could not be tested because their scenario is invalid.
+    /// The validation errors for mitigations that could not be tested.
     pub untested: Vec<Rejected>,
     /// The nodes that are not running at the end.
     pub down: Vec<NodeNo>,
-    /// The nodes that are stopped or paused by the fault, even temporarily, plus the nodes that
-    /// were already down.
+    /// The nodes that were already down, plus those that the fault stops or pauses, even
+    /// temporarily.
     pub away: Vec<NodeNo>,
-    /// The time from the start of the first fault to the end of the last fault, or `None` if this
-    /// time is zero.
+    /// The total duration of the faults, from the first start to the last end. `None` if it is
+    /// zero.
     pub lasts: Option<Span>,
-    /// Whether the faults do nothing but terminate processes.
+    /// Whether the faults only terminate processes.
     pub only_kills: bool,
     /// The assumed duration of a partition, if the user did not specify one.
     pub cut: Option<Span>,

@@ -25,7 +25,7 @@ pub struct Case {
 }
 
 impl Each {
-    /// Every kind with its keyword.
+    /// All variants and their keywords.
     pub const ALL: [(&'static str, Each); 3] =
         [("master", Each::Master), ("host", Each::Host), ("zone", Each::Zone)];
 

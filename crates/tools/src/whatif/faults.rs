@@ -6,10 +6,10 @@ use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{self, Pattern, ProcessAction, Step};
 use sim_store::time::Span;
 
-/// The source name that error messages show for a fault.
+/// The source name shown in error messages for a fault.
 pub(super) const FAULT: &str = "the fault";
 
-/// The timing of the faults, relative to the start of the first fault.
+/// Fault times, relative to the start of the first fault.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Extent {
     /// The time at which the last fault starts.
@@ -31,8 +31,8 @@ impl Extent {
     }
 }
 
-/// Returns how long a pattern runs in the background. This is zero for a pattern without `after`,
-/// which blocks the script instead.
+/// Returns how long a pattern runs in the background. Patterns without `after` block the script, so
+/// they return zero.
 fn length(step: &PlannedStep) -> Span {
     match &step.step {
         Step::Pattern(Pattern::Flap { lasts, .. }) if step.after.is_some() => *lasts,
@@ -65,7 +65,7 @@ pub(super) fn stays_cut(plan: &Plan) -> bool {
     is_cut
 }
 
-/// Returns true if the faults do nothing but terminate processes.
+/// Returns true if the faults only terminate processes.
 pub(super) fn only_kills(plan: &Plan) -> bool {
     use ProcessAction::{Kill, Segfault, Stop};
     steps(plan).all(|step| matches!(step.step, Step::Process(Kill | Segfault | Stop, _)))
@@ -98,7 +98,7 @@ pub(super) fn could_be_planned(plan: &Plan) -> bool {
 }
 
 /// Groups command-line arguments into faults. Unquoted words such as `kill host 10.0.0.5` are
-/// joined into a single fault, unless a later argument is itself the start of a step.
+/// joined into one fault, unless a later argument starts a new step.
 #[must_use]
 pub fn as_typed(words: &[String]) -> Vec<String> {
     let begins_a_step = |word: &String| {

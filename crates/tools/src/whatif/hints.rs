@@ -26,8 +26,7 @@ const FAULTS: [&str; 10] = [
 /// The words that can follow `each`.
 const GROUPS: [&str; 3] = ["host", "zone", "master"];
 
-/// Replaces the generic hints in the errors for an invalid fault with hints specific to
-/// `sim whatif`.
+/// Replaces the generic hints for an invalid fault with hints specific to `sim whatif`.
 pub(super) fn add_hints(
     question: &WhatifQuestion<'_>,
     mut rejected: Box<Rejected>,
@@ -78,7 +77,7 @@ fn hint(
         return suggest_fault(question, fault, word)
             .map(|fault| format!("did you mean `{fault}`?"));
     }
-    // The error span is empty if the fault ended too early.
+    // An empty error span means that the fault is incomplete.
     if word.is_empty() && verb == "partition" {
         return Some(format!(
             "quote the whole fault, for example \"partition host {host} | rest\""

@@ -5,8 +5,8 @@
 //! ([`Trial`]). The outages that the clients observe determine the [`FaultOutcome`]. Every
 //! mitigation is simulated in the same way before it is suggested.
 //!
-//! *Architecture invariant:* the result depends only on the question, never on threads or clocks.
-//! Formatting is left to the `report` module.
+//! *Architecture invariant:* the result depends only on the [`WhatifQuestion`], never on threads or
+//! clocks. Formatting is left to the `report` module.
 
 pub mod advice;
 pub mod answer;

@@ -13,7 +13,7 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
-/// An upper bound on the time that a write is in flight.
+/// An upper bound on how long a write is in flight.
 const MAX_IN_FLIGHT: Span = Span::secs(1);
 
 /// The client-visible outcome of one run.
@@ -34,8 +34,7 @@ pub(super) struct RunObservation {
 /// The availability of one master's slots after the fault.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct ShardOutcome {
-    /// The duration of the longest outage, and its start time relative to the fault. This is `None`
-    /// if there was no outage.
+    /// The longest outage, if any, as its duration and its start time relative to the fault.
     pub(super) outage: Option<(Span, Span)>,
     /// The time from the fault to the end of the last outage.
     pub(super) recovered_after: Span,

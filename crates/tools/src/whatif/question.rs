@@ -32,7 +32,7 @@ pub struct WhatifQuestion<'a> {
     pub cluster: ListedCluster,
     /// The faults to inject, in the syntax of scenario steps.
     pub faults: Vec<String>,
-    /// The name of the cluster's redis.conf, which is read through `files`.
+    /// The name of the cluster's redis.conf. The file is read through `files`.
     pub redis_conf: Option<String>,
     /// Each zone's name and hosts.
     pub zones: Vec<(String, Vec<String>)>,
@@ -82,7 +82,7 @@ impl WhatifQuestion<'_> {
         sim_scenario::load_with_cluster(SETTINGS, head.as_bytes(), &set, &self.cluster, files)
     }
 
-    /// Returns the scenario with a mitigation.
+    /// Builds the scenario with `mitigation` applied.
     pub(super) fn plan_with(&self, mitigation: &Mitigation) -> Result<Plan, Box<Rejected>> {
         let mut script = ScriptBuilder::new(self.load(&mitigation.set, &self.files)?);
         script.push(Step::Wait(WARM_UP));
@@ -120,8 +120,8 @@ impl WhatifQuestion<'_> {
             zones.push_str(&format!("{} = [{}]\n", quoted(zone), hosts.join(", ")));
         }
         let zones = if zones.is_empty() { zones } else { format!("[cluster.zone-hosts]\n{zones}") };
-        // Retries are disabled below. They take time, and the next write reveals an outage just as
-        // well as a retry would.
+        // Retries are disabled below. They take time, and the next write detects an outage just as
+        // well.
         let clients = CLIENTS.min(self.rate);
         let rate = (self.rate + clients / 2) / clients;
         format!(
@@ -147,9 +147,8 @@ impl WhatifQuestion<'_> {
     }
 }
 
-/// Removes the nodes that are already down from the targets of each fault. This is needed because a
-/// fault may target a whole host. Returns `None` if nothing was removed or the script has other
-/// errors.
+/// Removes nodes that are already down from each fault's targets, since a fault may target a whole
+/// host. Returns `None` if nothing was removed or the script has other errors.
 fn without_down_nodes(mut script: ScriptBuilder) -> Option<Plan> {
     script.plan.strict = false;
     let mut plan = script.finish().ok()?;
@@ -168,14 +167,14 @@ fn without_down_nodes(mut script: ScriptBuilder) -> Option<Plan> {
     is_changed.then_some(plan)
 }
 
-/// The waiting times of a what-if scenario, derived from the node timeout.
+/// The wait times for a what-if scenario, derived from the node timeout.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct WaitTimes {
     /// The default duration of a partition, which is long enough for a failover.
     pub(super) cut: Span,
     /// The time to wait for an automatic failover before applying a mitigation.
     stuck: Span,
-    /// The time after which no further failover is expected. It allows for two failed elections.
+    /// The latest time at which a failover is still expected, allowing for two failed elections.
     horizon: Span,
 }
 

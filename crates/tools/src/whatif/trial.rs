@@ -9,7 +9,7 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 
-/// Stop after this many runs if none of them has recovered.
+/// Give up after this many runs if the cluster has not recovered in any of them.
 const ENOUGH_IF_STUCK: u32 = 20;
 
 /// The thread pool and progress callback for executing runs.
@@ -36,7 +36,8 @@ impl TrialRunner<'_> {
         self.run_seeds(plan, 0..runs)
     }
 
-    /// Like [`run`](Self::run), but stops early if none of the first runs recovers.
+    /// Like [`run`](Self::run), but stops early if the cluster does not recover in any of the
+    /// initial runs.
     pub(super) fn run_until_clear(&self, plan: &Plan, runs: u32) -> Trial {
         let mut trial = self.run_seeds(plan, 0..runs.min(ENOUGH_IF_STUCK));
         if trial.recovered() > 0 {
@@ -111,8 +112,8 @@ impl Trial {
         self.observations.iter().map(|run| run.lost).collect()
     }
 
-    /// Returns the time from the mitigation until all of `shards` were available. Runs in which the
-    /// shards did not recover are omitted.
+    /// Returns how long `shards` took to recover after the mitigation. Runs in which they did not
+    /// recover are omitted.
     #[must_use]
     pub fn mitigated_after(&self, shards: &[usize]) -> SortedSample<Span> {
         let each = self.observations.iter().filter_map(|run| {
@@ -186,7 +187,7 @@ impl Trial {
         self.observations.iter().find_map(|run| run.failure.as_ref())
     }
 
-    /// Returns true if all slots were available before the fault in every run.
+    /// Returns true if every run started with all slots available.
     pub(super) fn started_healthy(&self) -> bool {
         self.observations.iter().all(|run| run.started_healthy)
     }

@@ -14,13 +14,13 @@ pub enum FaultOutcome {
     Unnoticed,
     /// All slots become available again in every run.
     Recovers,
-    /// The cluster recovers in only some of the runs. The value is the number of those runs.
+    /// The cluster only recovers in some runs. The value is the number of runs that recovered.
     Sometimes(usize),
     /// Some slots stay unavailable until an operator intervenes.
     Stuck(Reason),
 }
 
-/// The reason why no failover happens.
+/// Why no failover happens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reason {
     /// Too few masters are left to form a quorum.

@@ -147,8 +147,8 @@ impl ToyCluster {
             return Reply::ok();
         }
         match self.owner(slot) {
-            // The mock does not track each node's view of slots that other nodes own, so there is
-            // nothing to update.
+            // The mock does not track a node's view of other nodes' slots, so there is nothing to
+            // update.
             Some(_) => Reply::ok(),
             None => Reply::err(format!("Slot {slot} is already unassigned")),
         }

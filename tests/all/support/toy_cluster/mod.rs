@@ -1,9 +1,9 @@
 //! A mock cluster that implements just the commands that `redis-cli` sends.
 //!
-//! It has no gossip and no clock: all nodes share one view unless a test overrides it. Tests
+//! The mock has no gossip and no clock. All nodes share one view unless a test overrides it. Tests
 //! control the node IDs and the order of nodes and keys, so recordings of the real redis-cli can be
-//! replayed byte for byte. Simulated nodes cannot always do that, because their node order depends
-//! on the seed.
+//! replayed byte for byte. This is not always possible on simulated nodes, whose order depends on
+//! the seed.
 
 mod answers;
 mod host;
@@ -69,13 +69,13 @@ pub struct ToyCluster {
     pub depends_on_rng: bool,
     /// The value of `cluster-require-full-coverage`. Only used when converting to simulated nodes.
     pub full_coverage: bool,
-    /// Whether real nodes would send the canned replies anyway, so that the recording can also be
-    /// replayed on simulated nodes.
+    /// Whether the canned replies match what real nodes would send. If so, the recording can also
+    /// be replayed on simulated nodes.
     pub scripts_are_realistic: bool,
     /// Overrides the order of CLUSTER NODES. By default, nodes are listed in the order they were
     /// added.
     pub order: Vec<String>,
-    /// The number of times redis-cli has to sleep before a CLUSTER MEET takes effect.
+    /// How many redis-cli sleeps it takes for a CLUSTER MEET to complete.
     pub join_after: u32,
     sleeps: u32,
     met: Vec<(usize, usize)>,
@@ -152,7 +152,7 @@ impl ToyNode {
         }
     }
 
-    /// Returns this node's slots, either in its own view or in the view of its peers.
+    /// Returns this node's slots, as seen by the node itself or by its peers.
     pub fn slots_in_view(&self, own_view: bool) -> SlotSet {
         let mut slots = self.slots.clone();
         if !own_view {

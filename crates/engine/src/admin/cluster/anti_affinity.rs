@@ -51,8 +51,8 @@ impl<H: Host> Manager<'_, H> {
         )
     }
 
-    /// Picks a badly placed replica and another replica at random, and swaps their masters unless
-    /// the swap raises the cost. Returns false if there is no pair to swap.
+    /// Picks a badly placed replica and a second replica at random, and swaps their masters. The
+    /// swap is undone if it raises the cost. Returns false if there is no pair to swap.
     fn try_swap(&mut self, layout: &mut Layout) -> bool {
         let Some(first) = self.pick(layout.count_offenders()) else { return false };
         let first = layout.offender(first);

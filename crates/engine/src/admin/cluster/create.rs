@@ -174,9 +174,9 @@ impl<H: Host> Manager<'_, H> {
         succeeded(self.check_cluster(true).await).map(drop)
     }
 
-    /// Sends the planned configuration to a node. `CLUSTER REPLICATE` fails until the replica has
-    /// learned about its master, and the replica stays marked as dirty in that case. The reply to
-    /// `CLUSTER ADDSLOTS` is ignored.
+    /// Sends the planned configuration to a node. `CLUSTER REPLICATE` fails if the replica does not
+    /// know its master yet, in which case the replica stays dirty. The reply to `CLUSTER ADDSLOTS`
+    /// is ignored.
     async fn flush(&mut self, node: MemberIx) {
         let member = &self[node];
         if !member.dirty {

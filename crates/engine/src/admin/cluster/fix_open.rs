@@ -230,8 +230,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Handles case 4 (one migrating node and no importing node) by closing the slot, provided that
-    /// no keys would be lost.
+    /// Handles case 4 (one migrating node and no importing node). Closes the slot unless that would
+    /// lose keys.
     async fn close_migrating(
         &mut self,
         state: &OpenState,

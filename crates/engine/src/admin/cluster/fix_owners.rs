@@ -9,9 +9,8 @@ use sim_store::slot::Slot;
 const ADDSLOTS: usize = 1;
 
 impl<H: Host> Manager<'_, H> {
-    /// Repairs a slot that has multiple owners by keeping only one of them. This fails if one of
-    /// the other owners holds keys, because the slot is not open on that node and `MIGRATE` is
-    /// redirected to the new owner.
+    /// Reduces a slot with multiple owners to a single owner. This fails if any other owner holds
+    /// keys: the slot is not open on that node, so `MIGRATE` is redirected to the new owner.
     pub(super) async fn fix_owners(&mut self, slot: Slot, owners: &[MemberIx]) -> Result<(), Stop> {
         self.info(format_args!(">>> Fixing multiple owners for slot {slot}...\n"));
         let owner = self.with_most_keys(owners, slot).await.unwrap_or(owners[0]);
@@ -76,7 +75,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// Sends `CLUSTER DELSLOTS`, ignoring an error if the slot is already unassigned on that node.
+    /// Sends `CLUSTER DELSLOTS`. Errors are ignored if the slot is already unassigned on that node.
     pub(super) async fn delete_slot(&mut self, node: MemberIx, slot: Slot) -> Result<(), Stop> {
         let reply = self.send(node, args(["CLUSTER", "DELSLOTS", &slot.to_string()])).await;
         if matches!(reply, Some(Reply::Error(_))) && !self.is_served(node, slot).await {

@@ -117,8 +117,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Returns the `MIGRATE` flags. redis-cli 6.2.3 sends `COPY` when only one option is given,
-    /// even if that option is `--cluster-replace`.
+    /// Returns the `MIGRATE` flags. redis-cli 6.2.3 has a bug that makes it send `COPY` if
+    /// `--cluster-replace` is given on its own.
     fn import_flags(&self) -> &'static [&'static str] {
         match (self.options.copy, self.options.replace) {
             (false, false) => &[],

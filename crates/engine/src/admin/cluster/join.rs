@@ -86,8 +86,8 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-/// Formats the warning for an unreachable `ip:port@bus_port`. Like redis-cli, this drops the client
-/// port even when there is no bus port.
+/// Formats the warning for an unreachable `ip:port@bus_port`. The client port is always omitted, as
+/// in redis-cli, even if there is no bus port.
 fn unreachable_line(address: &str) -> String {
     let (endpoint, bus_port) = address.rsplit_once('@').unwrap_or((address, ""));
     let host = endpoint.rsplit_once(':').map(|(host, _)| host);

@@ -63,16 +63,15 @@ pub(super) struct ClusterMember {
     pub(super) master: Option<NodeName>,
     pub(super) config_epoch: u64,
     pub(super) slots: SlotSet,
-    /// The number of slots at load time. It is not updated when slots move.
+    /// The number of slots when the cluster was loaded. This is not updated when slots move.
     pub(super) slot_count: i32,
     pub(super) migrating: Vec<OpenSlotEntry>,
     pub(super) importing: Vec<OpenSlotEntry>,
     pub(super) replica_count: u32,
-    /// Whether the configuration that `create` planned for this node still has to be sent to it.
+    /// Whether `create` still has to send this node its planned configuration.
     pub(super) dirty: bool,
     pub(super) weight: f32,
-    /// The number of slots that the node has in excess of its target. This is negative if the node
-    /// has too few slots.
+    /// The node's slot surplus relative to its target. Negative if the node has too few slots.
     pub(super) balance: i32,
 }
 
@@ -100,8 +99,8 @@ impl ClusterMember {
         self.config_epoch = strtol(line.config_epoch).0 as u64;
     }
 
-    /// Updates the node's slots from another node's `CLUSTER NODES` output, which does not include
-    /// this node's open slots.
+    /// Updates the node's slots from a peer's `CLUSTER NODES` output. Peers do not report this
+    /// node's open slots.
     pub(super) fn apply_peer_view(&mut self, line: &NodesLine<'_>) {
         self.apply_slots(line);
         self.migrating.clear();

@@ -18,7 +18,7 @@ pub(super) struct SlotMove {
     pub(super) mode: MoveMode,
 }
 
-/// The subcommand that is moving a slot, which determines the output and the error handling.
+/// The subcommand that is moving a slot. This determines the output and the error handling.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MoveMode {
     /// Prints a dot per key. Errors that occur while opening the slot are suppressed, but all other
@@ -166,8 +166,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Assigns the slot on every master in list order. redis-cli 6.2.3 does not update the target
-    /// first (cli §8.1).
+    /// Sends the new slot owner to every master in list order. Unlike later versions, redis-cli
+    /// 6.2.3 does not start with the target (cli §8.1).
     async fn assign_in_order(&mut self, step: SlotMove) -> Result<(), Stop> {
         for node in self.masters() {
             match self.set_slot(node, step.slot, "node", step.target).await {
@@ -313,8 +313,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(keys.iter().zip(pairs).filter(|(_, pair)| differ(*pair)).map(|(key, _)| key).collect())
     }
 
-    /// Returns true if, according to `node`, the slot is owned by one of the loaded nodes. If the
-    /// node replies with an error, prints the error and returns true.
+    /// Returns true if `node` reports that one of the loaded nodes owns the slot. An error reply is
+    /// printed and treated as true.
     pub(super) async fn is_served(&mut self, node: MemberIx, slot: Slot) -> bool {
         match self.send(node, args(["CLUSTER", "SLOTS"])).await {
             Some(Reply::Error(error)) => {

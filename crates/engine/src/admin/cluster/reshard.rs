@@ -17,7 +17,7 @@ const ASK_SOURCES: &str = "Please enter all the source node IDs.\n  \
 enum ReshardSource {
     Node(MemberIx),
     All,
-    /// The target node, which is skipped with an error message.
+    /// The user entered the target node. An error is printed and the entry is skipped.
     Skipped,
 }
 

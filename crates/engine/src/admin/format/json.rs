@@ -7,7 +7,7 @@ use sim_store::resp3::Reply;
 pub(super) enum Strings {
     /// Standard JSON escaping that leaves non-ASCII bytes unchanged (`--json`).
     Unicode,
-    /// redis-cli's usual quoting, with each backslash doubled (`--quoted-json`).
+    /// redis-cli's standard quoting, with backslashes escaped a second time (`--quoted-json`).
     Quoted,
 }
 

@@ -63,7 +63,7 @@ struct Session<'a, H> {
     /// Whether commands come from stdin. If so, redirections are printed and lost connections are
     /// reopened.
     interactive: bool,
-    /// Whether the last reply was a redirection, so the command must be resent.
+    /// Whether the last reply was a redirection. If so, the command must be resent.
     redirected: bool,
     /// Whether to send `ASKING` before the next command.
     send_asking: bool,
@@ -72,8 +72,7 @@ struct Session<'a, H> {
     last_reply_was_error: bool,
 }
 
-/// Controls when a new connection is opened. A failure to connect is only reported in `Forced`
-/// mode.
+/// When to open a new connection. Connection errors are only reported in `Forced` mode.
 #[derive(Clone, Copy, PartialEq)]
 enum ConnectMode {
     /// Connect only if there is no connection.

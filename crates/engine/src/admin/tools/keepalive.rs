@@ -34,17 +34,17 @@ pub(super) struct Keepalive {
 enum KeepaliveState {
     /// The number of consecutive unanswered probes.
     Probes(u32),
-    /// Data sent at this time is still unacknowledged.
+    /// The send time of data that is still unacknowledged.
     Request(Time),
 }
 
 impl Keepalive {
-    /// Returns the state of a connection that has just received data.
+    /// Creates the keepalive state for a connection that has just received data.
     pub(super) fn after_receive(now: Time) -> Keepalive {
         Keepalive { next: now + IDLE, state: KeepaliveState::Probes(0), lost: None }
     }
 
-    /// Records outgoing data, starting the retransmission timer if it is not acknowledged.
+    /// Records outgoing data. Starts the retransmission timer if the data is not acknowledged.
     pub(super) fn sent(&mut self, now: Time, probe: Probe) {
         if probe != Probe::Answered && self.lost.is_none() {
             self.state = KeepaliveState::Request(now);
@@ -90,7 +90,8 @@ impl Keepalive {
 mod tests {
     use super::*;
 
-    /// Returns when and how a connection is lost if the peer stops responding at `silent`.
+    /// Simulates a peer that stops responding at time `silent`. Returns the time and cause of the
+    /// connection loss.
     fn run_until_lost(mut keepalive: Keepalive, silent: Time) -> (Time, ConnectionLoss) {
         loop {
             let now = keepalive.next();

@@ -51,8 +51,7 @@ pub(super) struct ToolMailbox {
     pub(super) printed: Vec<Printed>,
     pub(super) stdin: Stdin,
     pub(super) files: BTreeMap<String, Vec<u8>>,
-    /// The reason for each lost connection. Connections that the peer closed normally have no
-    /// entry.
+    /// Why each connection was lost. There is no entry if the peer closed it normally.
     pub(super) losses: BTreeMap<Connection, ConnectionLoss>,
     /// Connections that the tool has closed.
     closed: Vec<Connection>,
@@ -78,12 +77,12 @@ impl ToolMailbox {
         }
     }
 
-    /// Sets the time and the response that the tool will see when it resumes.
+    /// Sets the current time and the response before the tool is resumed.
     pub(super) fn prepare_resume(&mut self, now: Time, wall: Wall, answer: Option<ToolResponse>) {
         (self.now, self.wall, self.answer) = (now, wall, answer);
     }
 
-    /// Takes the tool's pending request and the list of connections that the tool has closed.
+    /// Removes and returns the tool's closed connections and its pending request.
     pub(super) fn collect(&mut self) -> (Vec<Connection>, Option<Request>) {
         (std::mem::take(&mut self.closed), self.request.take())
     }
@@ -96,7 +95,7 @@ impl ToolMailbox {
         }
     }
 
-    /// Returns true if `line` has been printed and `next` has not been printed since.
+    /// Returns true if the output contains `line` with no `next` after it.
     pub(super) fn printed_without(&self, line: &str, next: &str) -> bool {
         let pieces =
             self.printed.iter().rev().map(|printed| String::from_utf8_lossy(&printed.text));

@@ -1,7 +1,6 @@
 //! Runs tools without a [`Stage`](crate::stage::Stage).
 //!
-//! This is needed for worlds that run a program other than Redis, and for callers that predate
-//! `Stage`.
+//! This is used by simulations of programs other than Redis, and by callers that predate `Stage`.
 
 use crate::admin::tools::{Status, ToolNo, Tools};
 use crate::world::{BudgetSpent, Program, World};
@@ -38,8 +37,8 @@ impl Tools {
         Ok(())
     }
 
-    /// Runs the simulation until the tool terminates, the tool waits for input or the clock reaches
-    /// `limit`. Returns the tool's status.
+    /// Runs the simulation until the tool exits or blocks on input, or until `limit`. Returns the
+    /// tool's status.
     ///
     /// # Errors
     /// Returns an error if the event budget is exhausted.

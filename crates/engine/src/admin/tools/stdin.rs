@@ -14,7 +14,7 @@ pub(super) struct Stdin {
 
 #[derive(Debug)]
 enum InputKind {
-    /// A read returns at most one line, and leaves any unread part of it for the next read.
+    /// A read returns at most one line. Any remainder is left for the next read.
     Terminal { lines: VecDeque<Vec<u8>>, rest: Vec<u8> },
     /// A read returns all available bytes, up to its limit.
     Pipe(Vec<u8>),

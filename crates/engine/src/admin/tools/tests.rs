@@ -251,8 +251,7 @@ fn usage_errors_go_to_stderr_and_check_results_to_stdout_2_7() {
     }
 }
 
-/// Powers off the server while a tool is running. Returns the time at which the tool stops, along
-/// with the tool's output.
+/// Powers off the server while a tool is running. Returns the tool's exit time and output.
 fn after_a_power_failure(words: &str, typed: &[&str], back_after: Option<Span>) -> (Time, String) {
     let mut harness = ToolHarness::new();
     let tool = harness.start(words, typed, None);

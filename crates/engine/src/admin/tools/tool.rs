@@ -24,8 +24,8 @@ use sim_store::rng::Seed;
 use sim_store::rules::version::Release;
 use sim_store::time::{EventId, Span, Time};
 
-/// The connection timeout. It is the sum of seven SYN timeouts, which start at one second and
-/// double each time.
+/// The connect timeout. This is the sum of seven SYN timeouts, starting at one second and doubling
+/// each time.
 const CONNECT_TIMEOUT: Span = Span::secs(127);
 
 const NEVER: Time = Time(u64::MAX);
@@ -38,7 +38,7 @@ pub(super) struct Tool {
     mailbox: Rc<RefCell<ToolMailbox>>,
     waiting: Suspension,
     end: Option<Status>,
-    /// The open connections. Each handle has the same number as the world's `ClientNo`.
+    /// The open connections. Each handle's number matches its `ClientNo` in the world.
     open: BTreeMap<Connection, OpenConnection>,
     /// Connection events that the process has not consumed yet.
     unread: Vec<ClientNotification>,
@@ -60,7 +60,7 @@ struct OpenConnection {
     keepalive: Keepalive,
 }
 
-/// The operation that a tool is suspended on.
+/// The operation that a suspended tool is waiting for.
 #[derive(Debug)]
 enum Suspension {
     /// The tool is not suspended, because it is running or has not started.
@@ -276,8 +276,8 @@ impl Tool {
         })
     }
 
-    /// Runs the process until it makes its next request, and starts executing the request. Returns
-    /// the response if it is available immediately.
+    /// Resumes the process and starts executing its next request. Returns the response if it is
+    /// available immediately.
     fn resume<P: Program>(
         &mut self,
         world: &mut World<P>,
@@ -359,7 +359,7 @@ impl Tool {
     }
 }
 
-/// Removes the oldest queued event for a client and records it as the cause of subsequent actions.
+/// Pops a client's oldest queued event and records it as the cause of the client's next actions.
 fn read<P: Program>(
     unread: &mut Vec<ClientNotification>,
     client: ClientNo,

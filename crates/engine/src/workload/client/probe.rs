@@ -36,8 +36,7 @@ impl VirtualClient {
         net.send(connection.client, Arc::clone(&shared.commands.ping));
     }
 
-    /// Returns the endpoint that is being probed for a command, or `None` if `number` belongs to an
-    /// earlier probe.
+    /// Returns the endpoint that a command is probing, or `None` if the sequence number is stale.
     fn probed_endpoint(&self, position: usize, number: u64) -> Option<EndpointNo> {
         match self.commands[position]?.stage {
             CommandStage::Probing { number: sent, to, .. } if sent == number => Some(to),

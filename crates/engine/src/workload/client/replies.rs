@@ -73,8 +73,8 @@ impl VirtualClient {
         }
     }
 
-    /// Returns the command at a pipeline position, along with its destination. Returns `None` if
-    /// the command has been resent and `number` is therefore stale.
+    /// Returns the command at a pipeline position and its destination. Returns `None` if `number`
+    /// is stale because the command was resent.
     pub(super) fn current(
         &mut self,
         position: usize,

@@ -4,8 +4,8 @@ use crate::workload::history::key_history::KeyHistory;
 use crate::workload::history::lineage::{DatasetLineages, LineageNo};
 use sim_store::time::Time;
 
-/// A point at which a dataset or a single key diverged. Writes with values above `inherited` were
-/// not carried over.
+/// A point at which a dataset or a single key diverged. Only writes with values up to `inherited`
+/// were carried over.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BranchPoint {
     inherited: u32,
@@ -18,13 +18,13 @@ pub(super) struct BranchPoint {
 pub(super) struct KeyAncestry {
     points: Vec<BranchPoint>,
     lineages: Vec<(LineageNo, usize)>,
-    /// For each branch of the key, the number of branch points that came after it, and the highest
-    /// value that was carried over through all of those points.
+    /// For each of the key's branches: the number of later branch points, and the highest value
+    /// that survived all of them.
     branches: Vec<Option<(usize, u32)>>,
 }
 
 impl KeyAncestry {
-    /// Rebuilds the ancestry by walking back from a lineage.
+    /// Rebuilds the ancestry by following the parent links of a lineage.
     pub(super) fn trace(
         &mut self,
         lineages: &DatasetLineages,
@@ -72,8 +72,8 @@ impl KeyAncestry {
         }
     }
 
-    /// Returns the highest value in a branch that survives in the current data, or 0 if the branch
-    /// is not an ancestor.
+    /// Returns a branch's highest surviving value, or 0 if the current data does not descend from
+    /// that branch.
     pub(super) fn limit(&self, branch: usize) -> u32 {
         self.branches[branch].map_or(0, |(_, limit)| limit)
     }
@@ -83,8 +83,8 @@ impl KeyAncestry {
         self.branches[branch].is_some()
     }
 
-    /// Returns the branch points in chronological order, starting with the point at which the given
-    /// write was lost.
+    /// Returns the branch points from oldest to newest, starting with the one that lost the given
+    /// write.
     pub(super) fn points_from(
         &self,
         branch: usize,
@@ -98,7 +98,7 @@ impl KeyAncestry {
             .copied()
     }
 
-    /// Returns the branch points since the current data diverged from a lineage, in time order.
+    /// Returns the branch points after the current data diverged from `lineage`, oldest first.
     pub(super) fn points_since(
         &self,
         lineages: &DatasetLineages,

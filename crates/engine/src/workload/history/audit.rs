@@ -32,14 +32,14 @@ pub(crate) struct WriteAudit {
     pub(crate) losses: Vec<Loss>,
 }
 
-/// The cause to which a lost write is attributed.
+/// The cause of a lost write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Blame {
     /// An index into [`incidents`](WriteHistory::incidents).
     Incident(usize),
     /// A stale master, the node that replaced it, and that node's config epoch.
     Merge(NodeNo, NodeNo, u64),
-    /// The cause is unknown. The field is the node that should have had the write.
+    /// The cause is unknown. The write is missing from this node.
     Unseen(NodeNo),
 }
 
@@ -120,8 +120,8 @@ impl<'a> WriteAuditor<'a> {
         }
     }
 
-    /// Returns true if, according to the node, the slot belongs to another shard. In that case, the
-    /// node's own data says nothing about the keys in the slot.
+    /// Returns true if the node believes that the slot belongs to another shard. If so, the node's
+    /// data is not authoritative for that slot.
     fn has_migrated_away(&self, node: NodeNo, slot: Slot) -> bool {
         self.world.node(node).and_then(bus_of).is_some_and(|bus| {
             let master = bus.my_master().unwrap_or(bus.myself);
@@ -142,8 +142,7 @@ impl<'a> WriteAuditor<'a> {
         running.max_by_key(|(_, server)| key_history.count(server))
     }
 
-    /// Returns the number of writes in a `WriteRun` that are still present, and records the other
-    /// writes as lost.
+    /// Audits a `WriteRun`. Records the lost writes and returns the number that survived.
     fn audit_run(
         &mut self,
         key_history: &KeyHistory,
@@ -153,8 +152,8 @@ impl<'a> WriteAuditor<'a> {
         acknowledged: Option<(Time, NodeNo)>,
     ) -> u64 {
         let limit = self.ancestry.limit(last.branch as usize).min(count.unwrap_or(u32::MAX));
-        // A write can only return 0 if another client had overwritten the key, so such a write is
-        // never counted as kept.
+        // A write only returns 0 if another client overwrote the key. Never count such a write as
+        // kept.
         let kept = if last.value == 0 { None } else { Some(limit.min(last.value)) };
         let lost = kept.map_or(0, |kept| first.max(kept.saturating_add(1)));
         let is_kept = kept.is_some_and(|kept| kept == last.value);
@@ -183,8 +182,8 @@ impl<'a> WriteAuditor<'a> {
                 key_history.branches[branch].from.as_ref().and_then(|origin| origin.incident);
             return incident.map_or(Blame::Unseen(write.by), Blame::Incident);
         }
-        // The data on the node that acknowledged the write may have diverged until that node's next
-        // full resync.
+        // The node that acknowledged the write may have held divergent data until its next full
+        // resync.
         let loads = &self.history.resyncs;
         let load = loads.iter().find(|load| load.node == write.by && load.at >= write.at);
         let merged = || match load {
@@ -219,9 +218,9 @@ impl<'a> WriteAuditor<'a> {
         taken.unwrap_or_else(merged)
     }
 
-    /// Finds the cause of a write that was lost during slot migration, because the target failed
-    /// over before it had replicated the key. The source may now be migrating the slot to the node
-    /// that replaced the target.
+    /// Finds the cause of a write lost during slot migration. This happens when the target fails
+    /// over before it has replicated the key. By now, the source may be migrating the slot to the
+    /// target's replacement.
     fn migrated(&self, key_history: &KeyHistory, write: &AckedWrite) -> Option<Blame> {
         let bus = self.world.node(write.by).and_then(bus_of)?;
         let target = bus.table.node(*bus.slots.migrating.get(&key_history.slot)?);
@@ -231,11 +230,12 @@ impl<'a> WriteAuditor<'a> {
         Some(Blame::Merge(load.node, load.master, load.epoch))
     }
 
-    /// Returns true if a branch point is too early to have caused the loss of a write.
+    /// Returns true if a branch point can be ruled out as the cause of a loss because it predates
+    /// the write.
     ///
-    /// A branch point that precedes the write can still be the cause in two cases: the write was
-    /// acknowledged by a stale master that had not resynced yet, or the reply was in flight when
-    /// the node lost its data.
+    /// An earlier branch point can still be the cause in two cases. Either a stale master
+    /// acknowledged the write before it resynced, or the node lost its data while the reply was in
+    /// flight.
     fn predates_write(
         &self,
         key_history: &KeyHistory,
@@ -260,7 +260,7 @@ impl<'a> WriteAuditor<'a> {
             }
     }
 
-    /// Returns the cause to blame for a write that was lost at a branch point.
+    /// Determines why a write was lost at a branch point.
     fn blame_branch_point(&self, point: BranchPoint, write: &AckedWrite) -> Option<Blame> {
         let incident = point.incident?;
         Some(match self.history.incidents[incident].cause {

@@ -1,4 +1,4 @@
-//! A property test that checks that the audit matches the actual data after any sequence of
+//! A property test for the audit. The audit must match the actual data after any sequence of
 //! failovers, restarts and flushes.
 //!
 //! A counter does not show which increments survived, so each write also appends its sequence
@@ -19,15 +19,15 @@ use sim_store::resp::{Reply, args};
 use sim_store::rng::Seed;
 use sim_store::time::{Millis, Span};
 
-/// The master and two replicas that serve the test keys, in a cluster of three shards.
+/// The shard that serves the test keys: one master and two replicas. The cluster has three shards.
 const SHARD: [NodeNo; 3] = [NodeNo(0), NodeNo(3), NodeNo(6)];
 const COUNTER: &str = "{b}:0:0";
 const LIST: &str = "{b}l:0:0";
 
 #[derive(Debug, Clone, Copy)]
 enum HistoryStep {
-    /// Writes to a node. The fields are the node, the number of writes, and the number of replies
-    /// to ignore at the end.
+    /// Sends writes to a node. The fields are the node, the number of writes and the number of
+    /// trailing replies to ignore.
     Write(usize, u8, u8),
     Pass(u16),
     Takeover(usize, bool),
@@ -234,8 +234,7 @@ fn check(case: &HistoryFixture) -> Result<(), TestCaseError> {
         prop_assert_eq!(lost, all - kept);
         let unseen = audit.events.iter().find(|event| matches!(event.cause, Cause::Unseen(_)));
         prop_assert!(unseen.is_none(), "{:?}", audit);
-        // Only a `Cause::Merge` event can have an earlier timestamp than the writes that were lost
-        // because of it.
+        // An event cannot predate the writes that it lost, unless it is a `Cause::Merge`.
         let is_older = |loss: &Loss| {
             let event = &audit.events[loss.event];
             let is_merge = matches!(event.cause, Cause::Merge { .. });

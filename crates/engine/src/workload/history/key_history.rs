@@ -10,28 +10,27 @@ use sim_store::slot::Slot;
 use sim_store::text::number;
 use sim_store::time::Time;
 
-/// The number of recent writes per key for which the time and node are kept. Older writes are
+/// The number of recent writes per key that are stored with their time and node. Older writes are
 /// compacted into ranges.
 pub(super) const RECENT_WRITES: usize = 256;
 
-/// The writes to a key within one lineage. If the key diverged independently of its dataset, a
-/// lineage can contain several branches.
+/// The writes to a key within one lineage. A lineage has several branches if the key diverged from
+/// the rest of the dataset.
 #[derive(Debug)]
 pub(super) struct Branch {
     pub(super) lineage: LineageNo,
-    /// The branch that this branch forked from, or `None` if it has the same ancestry as its
-    /// lineage.
+    /// The fork point in the parent branch, or `None` if the key simply follows its lineage.
     pub(super) from: Option<Box<Origin>>,
     /// The highest value acknowledged in this branch.
     pub(super) last: u32,
 }
 
-/// A point at which one key diverged from its dataset, because it was migrated or another client
-/// modified it.
+/// A point where a single key diverged from its dataset, either through migration or a write by
+/// another client.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Origin {
     pub(super) branch: usize,
-    /// The key's value at that point.
+    /// The key's value when it diverged.
     pub(super) inherited: u32,
     pub(super) at: Time,
     pub(super) incident: Option<usize>,
@@ -50,7 +49,7 @@ pub(super) struct AckedWrite {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct WriteRun {
     pub(super) first: u32,
-    /// The last write in the range. No lineage forked between the first write and the last.
+    /// The last write in the range. A range never spans a lineage fork.
     pub(super) last: AckedWrite,
 }
 
@@ -63,15 +62,15 @@ pub(super) struct Element {
     pub(super) number: u64,
 }
 
-/// Caches the branch of the last acknowledged write. The cache stays valid until a different node
-/// acknowledges a write or a node's data changes.
+/// The cached branch of the last acknowledged write. It is invalidated when a different node
+/// acknowledges a write or any node's data changes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Tip {
     pub(super) by: NodeNo,
-    /// The history's change counter when this entry was cached.
+    /// The value of the history's change counter when this entry was cached.
     pub(super) changes: u32,
     pub(super) branch: u32,
-    /// Whether the node was the slot's owner or was importing it.
+    /// Whether the node owned the slot or was importing it.
     pub(super) is_owner: bool,
 }
 
@@ -81,7 +80,7 @@ pub(super) struct KeyHistory {
     pub(super) slot: Slot,
     /// The highest known value of the key on the slot's owner.
     pub(super) value: u32,
-    /// The lineage in which the slot's owner last held the key.
+    /// The key's lineage when it was last seen on the slot's owner.
     pub(super) home: Option<LineageNo>,
     pub(super) tip: Option<Tip>,
     pub(super) branches: Vec<Branch>,
@@ -106,8 +105,8 @@ impl KeyHistory {
         }
     }
 
-    /// Records an acknowledged write. The `has_no_fork_between` callback returns true if a lineage
-    /// did not fork between the two given times.
+    /// Records an acknowledged write. `has_no_fork_between` must return true if a lineage has no
+    /// fork in the given time range.
     pub(super) fn record(
         &mut self,
         entry: AckedWrite,
@@ -173,9 +172,9 @@ impl KeyHistory {
         }
     }
 
-    /// Returns the length of the list on a node, counting only up to the first element that differs
-    /// from what was acknowledged. `limit` returns the number of elements that survive from each
-    /// branch.
+    /// Returns the length of the list's valid prefix on a node. The prefix ends at the first
+    /// element that does not match the acknowledged write. `limit` gives the number of surviving
+    /// elements for each branch.
     pub(super) fn valid_prefix_len(&self, node: &Node, limit: impl Fn(usize) -> u32) -> u32 {
         let entry = node.keys.get(self.key()).map(|entry| &entry.value);
         let (Some(Value::List(list)), Some(elements)) = (entry, &self.elements) else {

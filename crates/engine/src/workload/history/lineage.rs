@@ -34,7 +34,7 @@ pub(super) struct DatasetLineage {
 }
 
 impl DatasetLineage {
-    /// Returns true if no lineage forked from this one between the two times.
+    /// Returns true if this lineage did not fork between `from` and `to`.
     pub(super) fn has_no_fork_between(&self, from: Time, to: Time) -> bool {
         let forks = |until| self.forks.partition_point(|&fork| fork <= until);
         forks(from) == forks(to)
@@ -50,7 +50,7 @@ impl DatasetLineage {
 struct LineagePeriod {
     since: Time,
     lineage: LineageNo,
-    /// Whether the node was a replica, and so could not acknowledge writes.
+    /// Whether the node was a replica. Replicas cannot acknowledge writes.
     is_replica: bool,
 }
 
@@ -62,13 +62,13 @@ fn lineage_id(node: &Node) -> LineageId {
     (node.replication.history.id, node.keys.flushes)
 }
 
-/// All lineages, and the lineage of each node over time.
+/// All lineages, plus each node's lineage history.
 #[derive(Debug, Default)]
 pub(super) struct DatasetLineages {
     all: Vec<DatasetLineage>,
     by_id: BTreeMap<LineageId, LineageNo>,
-    /// The periods of each node, in chronological order. The last period is the current one, even
-    /// if the node is down.
+    /// Each node's lineage history, oldest first. The last entry is the current one, even if the
+    /// node is down.
     periods: Vec<Vec<LineagePeriod>>,
 }
 
@@ -81,7 +81,7 @@ impl std::ops::Index<LineageNo> for DatasetLineages {
 }
 
 impl DatasetLineages {
-    /// Returns the lineage of a node's data, or of its disk if the node is down.
+    /// Returns the lineage of a node's data. If the node is down, this refers to the data on disk.
     pub(super) fn current(&self, node: NodeNo) -> Option<LineageNo> {
         self.periods.get(node.index())?.last().map(|stay| stay.lineage)
     }
@@ -95,9 +95,8 @@ impl DatasetLineages {
         })
     }
 
-    /// Returns the lineages in which a node could have executed a command sent at `sent`, newest
-    /// first. Each lineage is paired with a flag that is true if it was the node's lineage when the
-    /// command was sent.
+    /// Returns the lineages in which a node could have executed a command, newest first. The flag
+    /// is true for the lineage that was current at time `sent`.
     pub(super) fn candidates(
         &self,
         node: NodeNo,

@@ -69,7 +69,8 @@ pub(super) fn owners(world: &World) -> Owners<NodeNo> {
     owners
 }
 
-/// Returns the master with the highest-priority claim to a slot.
+/// Returns the master that owns a slot. If several claim it, the one with the highest priority
+/// wins.
 pub(super) fn owner(world: &World, slot: Slot) -> Option<NodeNo> {
     let owners = masters(world).filter(|(_, bus, _)| bus.slots.owner(slot) == Some(bus.myself));
     owners.max_by_key(|&(_, _, claim)| claim).map(|(node, _, _)| node)

@@ -118,7 +118,7 @@ impl AuditFixture {
         self.history.record_ack(&self.world, key, written, node);
     }
 
-    /// Performs `times` acknowledged increments and allows time for replication.
+    /// Increments a key `times` times, records the acknowledgements and waits for replication.
     #[track_caller]
     fn write(&mut self, node: NodeNo, key: KeyNo, times: u32) {
         for _ in 0..times {
@@ -235,7 +235,7 @@ fn failover_loses_unreplicated_writes() {
     assert_eq!((fixture.history.failovers, fixture.audit().events.len()), (1, 1));
     assert_eq!(fixture.audit().events[0].lost, 3);
     assert_eq!(fixture.counts(), (2, 0, 0));
-    // The next write returns the same value as a lost write, but is counted as a new write.
+    // The next write reuses the value of a lost write, but is counted separately.
     fixture.write(REPLICA, A, 1);
     assert_eq!((fixture.counts(), fixture.history.value(A)), ((3, 0, 0), 3));
 }
@@ -428,7 +428,7 @@ fn old_writes_keep_only_their_values() {
     assert_eq!(fixture.counts(), (0, 0, 0));
 }
 
-/// Starts migrating the slot to another master and moves one key.
+/// Starts migrating the slot to another master, then moves one key.
 fn move_key(fixture: &mut AuditFixture, key: &str) {
     let id = |fixture: &mut AuditFixture, node| {
         fixture.send(node, "cluster myid").text().unwrap().to_owned()
@@ -468,7 +468,7 @@ fn restart_of_former_slot_owner_loses_nothing() {
     fixture.world.start(MASTER).unwrap();
     fixture.pass(Span::secs(3));
     assert_eq!((fixture.counts(), fixture.losses()), ((2, 0, 0), vec![]));
-    // Restarting the new owner does lose the writes.
+    // The writes are lost once the new owner restarts.
     fixture.world.kill(OTHER).unwrap();
     fixture.world.start(OTHER).unwrap();
     fixture.pass(Span::secs(3));

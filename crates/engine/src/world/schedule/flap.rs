@@ -5,8 +5,8 @@ use crate::world::Fault;
 use crate::world::schedule::{NetworkBaseline, Schedule, ZeroIntervalError};
 use sim_store::time::{Span, Time};
 
-/// Alternately partitions the groups and heals the partition, at intervals of `every`. The
-/// partition is healed for the last time once `lasts` has elapsed.
+/// Repeatedly partitions and reconnects the groups, switching at intervals of `every`. The
+/// partition heals for good after `lasts`.
 ///
 /// # Errors
 /// Returns an error if `every` is zero.
@@ -25,7 +25,7 @@ pub struct Flap {
     paths: Vec<(Site, Site)>,
     every: Span,
     end: Time,
-    /// The time of the next cut or heal.
+    /// The time at which the partition next starts or heals.
     at: Time,
     is_cut: bool,
 }

@@ -159,7 +159,7 @@ impl NetworkBaseline {
         group_of
     }
 
-    /// Returns the open paths between nodes in different groups.
+    /// Returns the paths that connect different groups and are not already cut.
     #[must_use]
     pub fn between(&self, groups: &[Vec<NodeNo>]) -> Vec<NodePath> {
         let group_of = self.group_of(groups);

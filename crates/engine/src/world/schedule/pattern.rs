@@ -6,7 +6,7 @@ use crate::world::schedule::flap::Flap;
 use crate::world::schedule::random::RandomCuts;
 use sim_store::time::Time;
 
-/// The faults of a pattern in time order. Only the next fault is materialised, because a long
+/// Yields a pattern's faults in time order. They are generated one at a time, because a long
 /// pattern may not fit in memory.
 #[derive(Debug, Clone)]
 pub struct FaultPattern {

@@ -18,7 +18,7 @@ use sim_store::time::{Span, Time};
 pub struct RandomPartitions {
     /// The mean interval between partitions across the whole cluster.
     pub every: Span,
-    /// The minimum and maximum time for which one node blocks another.
+    /// The minimum and maximum duration of a block between two nodes.
     pub lasts: (Span, Span),
     /// The time at which the pattern ends and all of its cuts are restored.
     pub until: Time,
@@ -72,7 +72,7 @@ impl RandomPartitions {
 #[derive(Debug, Clone)]
 pub struct RandomCuts {
     state: PartitionState,
-    /// The paths that were already cut, which the pattern leaves unchanged.
+    /// Paths that were cut before the pattern started. The pattern leaves them alone.
     cut: BTreeSet<NodePath>,
     now: Time,
     /// The faults at the current instant that have not been yielded yet.
@@ -112,14 +112,14 @@ impl Iterator for RandomCuts {
 struct PartitionState {
     params: RandomPartitions,
     count: u32,
-    /// The time of each node's next partition, and its random stream.
+    /// Each node's next partition time and random stream.
     nodes: Vec<(Time, SmallStream)>,
     /// The expiry time of each `(blocker, blocked)` pair.
     blocked: BTreeMap<NodePath, Time>,
 }
 
 impl PartitionState {
-    /// Returns the next time at which a partition starts or a block expires.
+    /// Returns the time of the next change: either a partition starting or a block expiring.
     fn next(&self) -> Time {
         let blocks = self.nodes.iter().map(|(at, _)| *at);
         let times = blocks.chain(self.blocked.values().copied());
@@ -147,11 +147,12 @@ impl PartitionState {
         fresh
     }
 
-    /// Starts a partition around the node `by`.
+    /// Starts a partition initiated by node `by`.
     ///
-    /// The node's side of the partition is a random proper subset of the nodes that it is not
-    /// already blocking. The node and the members of its side that it can reach then block all
-    /// other nodes for a random duration. This replaces any existing block between the same nodes.
+    /// The node picks a random proper subset of the peers that it is not already blocking. Those
+    /// peers form its side of the partition. The node and its reachable peers on that side then
+    /// block all other nodes for a random duration. A new block replaces any existing block between
+    /// the same nodes.
     fn start_partition(
         &mut self,
         now: Time,

@@ -12,7 +12,7 @@ use sim_store::rng::Seed;
 use sim_store::text::log::Level;
 use sim_store::time::Span;
 
-/// An event, its cause, and a label if the event sent or delivered a packet.
+/// An event and its cause, plus a label for packet sends and deliveries.
 type Note = (EventId, EventId, Option<&'static str>);
 
 struct Notes(Rc<RefCell<Vec<Note>>>);

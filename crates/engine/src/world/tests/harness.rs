@@ -37,7 +37,7 @@ pub(super) enum Seen {
     ClientGone,
     Terminate,
     Answered(usize),
-    /// A call failed. The fields are the error and the number of replies received before the error.
+    /// A call failed. Holds the error and the number of replies received so far.
     CallFailed(CallError, usize),
 }
 
@@ -286,7 +286,7 @@ impl WorldHarness {
         self.program(node).seen.iter().map(|(_, seen)| *seen).collect()
     }
 
-    /// Returns the time from `since` until a node first recorded the given input.
+    /// Returns how long after `since` a node first saw the given input.
     #[track_caller]
     pub(super) fn seen_after(&self, node: u32, what: Seen, since: Time) -> Span {
         let start = self.world.wall().0 - self.world.now().0;

@@ -68,7 +68,7 @@ fn settled_cluster_matches_long_running_cluster() {
     }
 }
 
-/// Runs the world and returns the number of pings sent in that time.
+/// Runs the world for `seconds` and returns the number of pings sent.
 fn pings(world: &mut World, seconds: u64) -> u64 {
     let sent = |world: &World| world.stats().sent[MessageType::Ping as usize];
     let before = sent(world);

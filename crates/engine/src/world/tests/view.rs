@@ -76,9 +76,8 @@ fn send_random_command(world: &mut World, rng: &mut SmallStream, node: NodeNo, o
     world.client_send(client, args(command.split(' ')));
 }
 
-/// Asserts that the view of a node matches the node's actual state. Skips the comparison and
-/// returns false if the node is down, is crashing, or has notices that are waiting for a disk write
-/// to complete.
+/// Asserts that the view matches the node's actual state. Returns false without checking if the
+/// node is down or crashing, or if its notices are held up by a disk write.
 fn agrees(world: &World, view: &View, no: NodeNo) -> bool {
     let node_view = view.node(no);
     let Some(running) = &world.machines[no.index()].running else {

@@ -300,7 +300,7 @@ fn replica_follows_only_when_its_master_is_emptied_5_8_2() {
     let mut lab = Lab::formed(2, 2, 3_000);
     lab.run(300);
     let winner = lab.peer(2, 1);
-    // Only slots taken from the replica's own master count.
+    // The replica only switches once its own master has lost every slot.
     let ping = claim(&mut lab, 1, 9, (0..8_191).chain(8_192..16_384));
     lab.deliver(2, 1, &ping);
     assert_ne!(lab.node(2).bus.my_master(), Some(winner), "one slot is left");

@@ -1,6 +1,6 @@
 //! The replica's side of a failover election, as in `clusterHandleSlaveFailover` (§8.1-§8.3).
 //!
-//! `failover_step` runs on every cron, and again whenever a vote arrives. It does the following:
+//! `failover_step` runs on every cron tick and whenever a vote arrives. It does the following:
 //!
 //! 1. Returns unless the master owns slots and is marked FAIL, or a manual failover is ready.
 //! 2. Returns if the replica has been disconnected for longer than
@@ -53,7 +53,8 @@ pub struct Election {
     request_time: Millis,
     /// The number of sibling replicas known to have a higher replication offset (§8.3).
     pub rank: u32,
-    /// The number of failed shards that hold their elections first (`shards-take-turns`).
+    /// The number of failed shards that are ahead of this one in the election order
+    /// (`shards-take-turns`).
     pub shard_rank: u32,
     /// True if the request has the FORCEACK flag, which lets masters vote before they have marked
     /// the old master as FAIL.
@@ -81,8 +82,8 @@ pub enum CantFailoverReason {
     WaitingVotes,
 }
 
-/// Redis does not log why it cannot fail over until the master has been in FAIL for the node
-/// timeout plus this long. Valkey logs it immediately.
+/// Redis only logs "Currently unable to failover" once the master has been marked FAIL for the node
+/// timeout plus this delay. Valkey logs it immediately.
 const CANT_FAILOVER_LOG_DELAY: Millis = Millis(5_000);
 
 /// The interval between repeated vote requests (`requests-are-repeated`,
@@ -163,8 +164,7 @@ impl Bus {
         self.election_won(ctx);
     }
 
-    /// Returns this node's master if the master needs to be replaced and this replica is allowed to
-    /// start a failover (§8.2.1).
+    /// Returns this replica's master if a failover is both needed and allowed (§8.2.1).
     pub(super) fn master_to_replace(&self, config: &Config) -> Option<PeerIx> {
         let manual = self.manual_failover.is_ready();
         if self.is_master() || (config.replica_no_failover && !manual) {

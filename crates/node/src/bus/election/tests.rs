@@ -295,7 +295,7 @@ fn election_retries_every_4_timeouts_8_2() {
         .collect();
     assert!(times.len() >= 4, "{times:?}");
     for pair in times.windows(2) {
-        // The retry comes 4 s after the scheduled start, which is up to 1 s after the log line.
+        // The election is scheduled up to 1 s after the log line, and is retried 4 s after that.
         assert!((4_500..=5_100).contains(&(pair[1] - pair[0]).0), "{times:?}");
     }
     let lines = log_since(&lab, 3, from);

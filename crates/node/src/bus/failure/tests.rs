@@ -6,7 +6,7 @@ use crate::wire::packet::Packet;
 use sim_store::rules::Version;
 use sim_store::text::log::Level;
 
-/// Builds a PING from `by` that gossips `about` as PFAIL.
+/// Builds a PING in which node `by` reports node `about` as PFAIL.
 fn pfail_gossip(lab: &mut Lab, by: usize, about: usize) -> Box<Packet> {
     let mut ping = lab.message(by, MessageType::Ping);
     let entry = lab.gossip(about, Flags::MASTER | Flags::PFAIL);

@@ -43,7 +43,7 @@ pub enum FailoverMode {
     Takeover,
 }
 
-/// The first action of a manual failover.
+/// How a manual failover starts.
 enum FailoverStart {
     TakeOver,
     Force,
@@ -157,8 +157,8 @@ impl Bus {
         self.then(ctx, move |bus, ctx| {
             ctx.out.notice(Notice::Yields(bus.table.node(from)));
             bus.log(ctx, BusLine::FailoverRequested { by: bus.id_of(ctx.ids, from) });
-            // Pass no peer, because this is an inbound link and the peer's pending ping time must
-            // not be overwritten.
+            // Pass `None` as the peer. This is an inbound link, so the peer's pending ping time
+            // must not be overwritten.
             bus.send_heartbeat(ctx, link, None, MessageType::Ping);
         });
     }

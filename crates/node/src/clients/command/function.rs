@@ -45,7 +45,8 @@ pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// Rejects changes to libraries on a read-only replica, unless the command comes from the master.
+/// Prevents clients from changing libraries on a read-only replica. Commands from the master are
+/// allowed.
 fn check_writable(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     let is_replica = call.node.replication.master.is_some() && call.node.config.replica_read_only;
     match is_replica && !call.is_from_master() {

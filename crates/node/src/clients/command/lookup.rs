@@ -91,7 +91,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// Returns true if `name` is a Redis 6.2 command that clients can run on a virtual node.
 #[must_use]
 pub fn is_modelled(name: &str) -> bool {
-    // Simulated replicas use dedicated links, so these commands are not fully available.
+    // These commands are only partly modelled, because simulated replicas use dedicated links.
     let for_replicas = ["psync", "sync"];
     find(name.as_bytes()).is_some_and(|spec| {
         spec.since == V6_2
@@ -100,8 +100,8 @@ pub fn is_modelled(name: &str) -> bool {
     })
 }
 
-/// If the command or subcommand in `words` was added after Redis 6.2, returns the releases that
-/// introduced it, along with its name.
+/// Looks up a command or subcommand that was added after Redis 6.2. Returns its first release and
+/// its name.
 #[must_use]
 pub fn later<W: AsRef<[u8]>>(words: &[W]) -> Option<(Since, &'static str)> {
     let spec = row(words.first()?.as_ref())?;

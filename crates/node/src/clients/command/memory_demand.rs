@@ -16,7 +16,7 @@ impl From<MemoryExceeded> for CommandError {
     }
 }
 
-/// Returns the number of times a command temporarily copies the values that it accesses.
+/// Returns how many temporary copies a command makes of the values it accesses.
 #[inline]
 fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
     match spec.name {
@@ -46,8 +46,8 @@ fn values_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>], enough: u64) -> u64 
     bytes
 }
 
-/// Estimates the cost of a command that scans data, as an equivalent number of bytes copied. The
-/// cost is charged to the calling script's budget.
+/// Estimates the cost of a command that scans data. The cost is expressed in bytes copied and is
+/// charged to the calling script's budget.
 #[cfg(feature = "scripts")]
 pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
     /// The cost of sorting or merging an element, relative to the cost of copying it.
@@ -128,8 +128,8 @@ impl CommandCall<'_, '_> {
         Ok(())
     }
 
-    /// Returns the total size of the strings that are copied to the AOF journal before the command
-    /// modifies them.
+    /// Returns the total size of the strings that must be copied to the AOF journal before this
+    /// command modifies them.
     #[inline]
     fn journaled_bytes(&self) -> u64 {
         let keys = &self.node.keys;

@@ -368,8 +368,8 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
 pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.waiting.is_empty() {
         wait::unblock_ready(node, ctx);
-        // Every real release saves nodes.conf before this point, so it does not save the changes
-        // made by these commands until the next event loop iteration.
+        // In all real releases, nodes.conf has already been saved by this point. Changes made by
+        // these commands are not saved until the next event loop iteration.
         if node.config.version.has(Rule::MovedSlotsAreSynced) {
             node.before_sleep(ctx);
         }

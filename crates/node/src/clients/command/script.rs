@@ -50,7 +50,8 @@ pub(crate) struct ScriptCache {
     #[cfg(feature = "scripts")]
     random: u64,
     pub(super) is_running: bool,
-    /// The script that exhausted its work budget and is treated as running forever.
+    /// The busy script, if any. A script that exhausts its work budget is treated as an infinite
+    /// loop.
     busy: Option<Box<busy::BusyScript>>,
     /// True if the running script has turned off replication with `redis.set_repl`.
     pub(super) is_unreplicated: bool,

@@ -19,7 +19,8 @@ struct ShutdownOptions {
     safe: bool,
     /// Fail over to a replica before exiting.
     failover: bool,
-    /// NOW or FORCE. These have no effect because waiting for replicas is not modelled.
+    /// True if NOW or FORCE was given. Neither has any effect, because waiting for replicas is not
+    /// modelled.
     others: bool,
 }
 

@@ -54,7 +54,7 @@ flags! {
     MOVABLEKEYS = 16 as "movablekeys",
     /// The command takes no keys and has no side effects beyond its own connection.
     QUERY = 17,
-    /// CLIENT LIST shows the subcommand as the last command.
+    /// CLIENT LIST includes the subcommand in its `cmd` field.
     LISTS_SUBCOMMAND = 18,
 }
 
@@ -89,8 +89,8 @@ pub(super) enum KeySearch {
     Counted(usize),
     /// Keys are laid out as `destination numkeys key [key …]`.
     DestinationAndCounted,
-    /// The command has an optional destination key, which follows one of the given keywords. The
-    /// search for the keyword starts at the given index.
+    /// An optional destination key follows one of these keywords. The search starts at the given
+    /// index.
     Destination(usize, &'static [&'static str]),
     MemoryUsage,
     Migrate,
@@ -98,7 +98,7 @@ pub(super) enum KeySearch {
     Streams,
 }
 
-/// The handler of a command.
+/// A command handler.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Action {
     /// A data type command, which only has access to the database.
@@ -146,7 +146,7 @@ pub struct Spec {
     /// The number of arguments, including the command name. A negative value `-n` means at least
     /// `n` arguments.
     pub(crate) arity: i8,
-    /// The releases that accept optional arguments beyond the fixed arity.
+    /// The first release in which the command accepts extra optional arguments.
     options: Option<Since>,
     pub(crate) flags: CommandFlags,
     pub keys: KeyPositions,
@@ -192,7 +192,7 @@ pub(super) const fn name_only(name: &'static str, since: Since) -> Spec {
 #[derive(Debug, Clone)]
 pub(crate) struct Positions {
     keys: StepBy<Range<usize>>,
-    /// A destination key outside the regular range.
+    /// The index of a destination key that is not in `keys`.
     target: Option<usize>,
 }
 
@@ -241,8 +241,8 @@ impl Spec {
         if self.arity < 0 { argc >= arity } else { argc == arity }
     }
 
-    /// Returns true if there are more arguments than the arity specifies and `release` accepts the
-    /// extra arguments as options.
+    /// Returns true if `argc` exceeds the arity and `release` treats the extra arguments as
+    /// options.
     pub(crate) fn takes_options(&self, release: Release, argc: usize) -> bool {
         self.options.is_some_and(|since| since.is_in(release))
             && argc > usize::from(self.arity.unsigned_abs())
@@ -318,7 +318,7 @@ fn counted_keys(args: &[Vec<u8>], at: usize) -> Range<usize> {
     end.filter(|&end| end <= args.len()).map_or(NONE, |end| at + 1..end)
 }
 
-/// Returns the index of the argument that follows the last occurrence of any of the `keywords`.
+/// Finds the last argument that matches one of `keywords` and returns the index after it.
 fn after_keyword(args: &[Vec<u8>], first: usize, keywords: &[&str]) -> Option<usize> {
     let is_keyword =
         |at: &usize| keywords.iter().any(|word| args[*at].eq_ignore_ascii_case(word.as_bytes()));

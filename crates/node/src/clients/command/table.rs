@@ -1,8 +1,8 @@
 //! The command table, which lists every command and subcommand of every release, grouped by topic.
 //!
 //! The columns are name, first release, arity, flags, key positions, ACL categories and handler.
-//! The entries for Redis 6.2 commands match the COMMAND reply of that release. For later releases,
-//! the `catalog` module answers COMMAND from recordings of real servers.
+//! The Redis 6.2 entries match that release's COMMAND output. For later releases, the `catalog`
+//! module serves COMMAND replies recorded from real servers.
 
 use crate::clients::command::spec::Action::{
     Answer, Blocking, Control, Data, InCluster, NotModelled,

@@ -12,8 +12,8 @@ use sim_store::resp3::Reply;
 use sim_store::time::Millis;
 
 impl Node {
-    /// Returns true if a client pause postpones a command received on `link`. Only this node's
-    /// replicas are exempt (§8.5.3).
+    /// Returns true if a command received on `link` has to wait for a client pause to end. Only
+    /// this node's replicas are exempt (§8.5.3).
     pub(crate) fn is_paused_for(&self, link: LinkId, traits: CommandFlags) -> bool {
         let is_held_back = match self.clients.effective_pause() {
             None => false,
@@ -218,8 +218,8 @@ mod tests {
         for words in ["MULTI", "CLIENT UNPAUSE", "CLUSTER DELSLOTS 1", "EXEC"] {
             send(&mut lab, 0, CLIENT, words);
         }
-        // Within one event loop iteration, the slot is deleted, the cluster state is updated, and
-        // only then does the paused SET run.
+        // The slot is deleted and the cluster state is updated before the paused SET runs, all in
+        // the same event loop iteration.
         let down = Reply::Error("CLUSTERDOWN The cluster is down".to_owned());
         assert_eq!(replies_to(&lab, other), [down]);
     }

@@ -17,9 +17,9 @@ const VALKEY: Since = Since::valkey(7, 2);
 const VALKEY_9: Since = Since::valkey(9, 0);
 const NEWEST: Since = Since::redis(8, 10).and_valkey(9, 1);
 
-/// Each entry holds the releases that introduced some fields, an anchor, and the names of the new
-/// fields. The anchor is the Redis 6.2 field before which the new fields are inserted. An anchor of
-/// the form `name$` refers to the end of the section whose first field is `name`.
+/// Each entry is `(first release, anchor, new fields)`. The new fields are inserted before the
+/// anchor, which is a Redis 6.2 field. An anchor of the form `name$` means the end of the section
+/// that starts with the field `name`.
 const FIELDS: &[(Since, &str, &[&str])] = &[
     (VALKEY, "redis_git_sha1", &["server_name", "valkey_version", "valkey_release_stage"]),
     (VALKEY, "lru_clock", &["clients_hz"]),

@@ -22,8 +22,7 @@ type InfoWriter = fn(&mut String, &Node, &Ctx<'_>) -> fmt::Result;
 
 pub(crate) use memory::USED_MEMORY;
 
-/// An INFO section. The fields are the releases that introduced the section, its title, the
-/// function that writes it, and whether it is shown by default.
+/// An INFO section: its first release, title, writer function and whether it is shown by default.
 struct Section(Since, &'static str, InfoWriter, bool);
 
 const OLD: Since = Since::redis(6, 2);

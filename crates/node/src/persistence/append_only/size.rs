@@ -13,8 +13,7 @@ pub(crate) struct AofSize {
     pub(crate) base: u64,
     /// True once a `SELECT` has been written to the file.
     selected: bool,
-    /// During a rewrite, the size of the snapshot and the size of the file when the rewrite
-    /// started.
+    /// The snapshot size and the starting file size of the rewrite in progress, if any.
     rewriting: Option<(u64, u64)>,
 }
 

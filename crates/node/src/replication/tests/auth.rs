@@ -5,8 +5,8 @@ use crate::lab::{Lab, endpoint};
 use crate::process::Disk;
 use crate::replication::tests::{log_since, masked};
 
-/// Starts replication from a master whose password is `sesame`, using `password` as the replica's
-/// `masterauth`. Returns the replica's log lines and whether the replica connected.
+/// Sets `masterauth` to `password` and replicates a master whose password is `sesame`. Returns the
+/// replica's log lines and whether it connected.
 fn follow(password: &str) -> (Vec<String>, bool) {
     let mut lab = Lab::start(2, |_| Disk::default(), Config::default());
     lab.ask(1, &format!("CONFIG SET masterauth {password}"));

@@ -8,8 +8,7 @@ use sim_store::rules::Version;
 
 use super::{log_since, masked};
 
-/// Drops the link at handshake step `awaits`, and returns the replica's log lines and resulting
-/// state.
+/// Drops the link at the given handshake step. Returns the replica's log lines and final state.
 fn cut(awaits: HandshakeStep, loss: LinkLoss) -> (Vec<String>, Upstream) {
     cut_in(Version::default(), awaits, loss)
 }

@@ -120,7 +120,7 @@ fn diskless_load_rejects_commands_9_0_2() {
     assert!(lab.node(1).server.storage.file.is_none(), "no file should be written");
 }
 
-/// Kills node 0 while node 1 is in the middle of a diskless sync with it.
+/// Kills node 0 while node 1 is doing a diskless sync from it.
 fn cut_off(load: &str) -> Lab {
     let mut lab = streaming("0");
     lab.act(1, |node, _| node.keys.insert_string(b"old", b"v"));

@@ -116,7 +116,8 @@ fn a_replica_with_an_append_only_file_rewrites_it_after_a_full_resync_a9() {
     );
 }
 
-/// Returns three masters, with node 0 running a background save for node 1's full resync.
+/// Returns a cluster of three masters in which node 0 is running a background save for node 1's
+/// full resync.
 fn saving() -> Lab {
     let mut lab = Lab::formed(3, 0, 2_000);
     lab.run(3_000);
@@ -221,8 +222,8 @@ fn child_pids_stay_unique_after_resetstat() {
     assert_eq!(by_children.count(), 1);
 }
 
-/// Makes node 1 sync from node 2 while it is still loading the dataset of node 0. Returns while the
-/// second load is in progress.
+/// Switches node 1 to node 2 while it is still loading node 0's dataset. The second load is still
+/// in progress on return.
 fn cut_short() -> Lab {
     let mut lab = Lab::formed(3, 0, 60_000);
     lab.run(3_000);

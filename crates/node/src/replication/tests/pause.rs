@@ -34,7 +34,7 @@ fn bytes_of(commands: &[&str]) -> u64 {
     commands.iter().map(bytes).sum()
 }
 
-/// Returns a cluster in which node 3 has replicated `SET {b}0 v` from node 0 and is then paused.
+/// Returns a cluster in which node 3 is paused after replicating `SET {b}0 v` from node 0.
 fn paused(how: &str) -> Lab {
     let mut lab = converged();
     lab.ask(0, "SET {b}0 v");

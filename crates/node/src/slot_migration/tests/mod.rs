@@ -11,7 +11,7 @@ use sim_store::rules::Version;
 const SLOT: usize = 3_300;
 const KEYS: i64 = 10;
 
-/// Returns masters 0, 1 and 2 with replicas 3, 4 and 5, and ten keys in `SLOT`.
+/// Returns a cluster with three masters (0-2), three replicas (3-5) and ten keys in `SLOT`.
 fn cluster(version: &str) -> Lab {
     let mut lab = Lab::formed(3, 3, 3_000);
     lab.set_version(Version::named(version).expect("the version should be known"));

@@ -127,7 +127,7 @@ fn row(
     }
 }
 
-/// Returns the note on units for the table's heading.
+/// Returns the units label for the table heading.
 fn units(measures: &[Measure]) -> &'static str {
     match measures.iter().all(|measure| measure.unit() == Unit::Time) {
         true => "in seconds",

@@ -8,10 +8,10 @@ use crate::report::sweep::{SweepLineKind, csv_rows, head, json_lines, line, row,
 use crate::sweep::{Results, Seeds};
 use sim_scenario::visible::Visible;
 
-/// A value of the varied setting and the results of its sweep.
+/// One value of the setting and the sweep results for that value.
 pub type VariedCase = (String, Results);
 
-/// The report of several sweeps that differ in one setting.
+/// A report that compares sweeps across the values of one setting.
 #[derive(Debug, Clone, Copy)]
 pub struct VariedReport<'a> {
     /// The scenario's title, which may be empty.

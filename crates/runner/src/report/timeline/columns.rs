@@ -21,7 +21,7 @@ pub(super) struct TimelineColumn {
     pub(super) width: usize,
 }
 
-/// Returns as many columns as fit in `room` while leaving space for the descriptions.
+/// Returns as many columns as will fit in `room`, leaving space for the descriptions.
 pub(super) fn columns(timeline: &Timeline, lines: &[&Line], room: Width) -> Vec<TimelineColumn> {
     let fits = |columns: &Vec<TimelineColumn>| total_width(columns) + TEXT_MIN <= room.columns();
     let mut fewer = (1..=SINGLE_MAX).rev().map(|single| with_single(single, timeline, lines));
@@ -33,8 +33,8 @@ pub(super) fn total_width(columns: &[TimelineColumn]) -> usize {
     columns.iter().map(|column| column.width + 1).sum()
 }
 
-/// Lays out the columns, giving at most `single_max` nodes a column of their own. If there are more
-/// nodes than that, only the shards involved in `lines` get their own columns.
+/// Lays out the columns. At most `single_max` nodes get their own column. In a larger cluster, only
+/// the shards that appear in `lines` are eligible.
 fn with_single(single_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<TimelineColumn> {
     let nodes: usize = timeline.shards.iter().map(|shard| 1 + shard.replicas.len()).sum();
 
@@ -81,8 +81,8 @@ impl TimelineColumn {
 
     /// Returns the text and style of this column's cell in a row.
     ///
-    /// A column shared by several nodes shows the most significant state among them. Unless all
-    /// running nodes are in that state, the cell also shows how many are.
+    /// A shared column shows the most significant state among its nodes. If only some of the
+    /// running nodes are in that state, the cell includes their count.
     pub(super) fn text(&self, line: &Line) -> (String, Style) {
         let cells = self.nodes.iter().filter_map(|node| line.cells.get(node.index()).copied());
         let most = cells.clone().max().unwrap_or(Cell::Sign(NodeSymbol::Gone));

@@ -234,7 +234,7 @@ fn workload_summary(clients: &workload::Summary) -> String {
     )
 }
 
-/// Formats the served slots as a percentage, never rounding to 0% or 100%.
+/// Formats the served slots as a percentage. Partial coverage is never rounded to 0% or 100%.
 fn share(served: u16) -> String {
     let rounded = (u32::from(served) * 200 / u32::from(SLOTS)).div_ceil(2);
     let percent = match served {

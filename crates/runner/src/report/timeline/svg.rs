@@ -16,7 +16,7 @@ use sim_engine::network::NodeNo;
 use sim_node::effect::notice::NodeRole;
 use sim_store::time::{Span, Time};
 
-/// The maximum number of nodes in a picture.
+/// The maximum number of nodes in an SVG timeline.
 pub const SVG_NODES_MAX: usize = 100;
 /// The maximum number of numbered events.
 const EVENTS_MAX: usize = 20;
@@ -35,7 +35,7 @@ const STYLE: &str = "text{font:12px system-ui,sans-serif;fill:#1f2328}\
     .title{font-size:16px;font-weight:600}.bold{font-weight:600}.faint{fill:#59636e}\
     .middle{text-anchor:middle}.light{fill:#fff}line,polyline{stroke:#8c959f;fill:none}";
 
-/// The fill of a segment, with its entry in the legend.
+/// A segment's fill colour and legend text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Fill {
     colour: &'static str,

@@ -18,12 +18,12 @@ use sim_store::time::Time;
 /// A notification of the script's progress, for backends that track it.
 #[derive(Debug, Clone, Copy)]
 pub enum ScriptEvent<'a> {
-    /// The step with this index is next. The interpreter has not yet waited for its `at` time.
+    /// The step with this index is about to run. This is emitted before waiting for its `at` time.
     Reached(usize),
     Starting,
     /// redis-cli is about to run in the foreground.
     RedisCli(&'a RedisCli),
-    /// A step that acts on the cluster or waits has succeeded.
+    /// An action or wait step has succeeded.
     Completed(&'a PlannedStep),
     /// A step has ended, successfully or not.
     Left,
@@ -34,19 +34,19 @@ pub enum ScriptEvent<'a> {
 
 /// The nodes, network and clock on which a scenario runs. `'p` is the lifetime of the plan.
 ///
-/// The interpreter is implemented as inherent methods of `dyn Backend`, and calls go both ways:
-/// whenever a backend advances time, it must stop at [`ScriptState::next_timer`] and call
-/// `run_due_timers`. It must therefore never block on a node.
+/// The interpreter is implemented as inherent methods of `dyn Backend`, and the backend also calls
+/// back into it. While advancing time, a backend must stop at [`ScriptState::next_timer`] and call
+/// `run_due_timers`. For this reason, a backend must never block on a node.
 ///
-/// The default methods suit a backend that can only observe nodes from the outside.
+/// The default implementations assume that the backend cannot see node internals.
 pub trait Backend<'p> {
     fn plan(&self) -> &'p Plan;
     fn script(&self) -> &ScriptState;
     fn script_mut(&mut self) -> &mut ScriptState;
-    /// Reports an event of the run.
+    /// Reports an event.
     fn emit(&mut self, what: RecordEvent) -> RunResult;
-    /// Reports an event caused by a timer. A timer can fire while a program has printed only part
-    /// of a line.
+    /// Reports an event caused by a timer. This can happen in the middle of a line of program
+    /// output.
     fn emit_from_timer(&mut self, what: RecordEvent) -> RunResult {
         self.emit(what)
     }
@@ -56,8 +56,8 @@ pub trait Backend<'p> {
     }
 
     fn now(&self) -> Time;
-    /// Returns true if time advances only in [`Backend::tick`]. With virtual time, a step that
-    /// misses its scheduled time is an error in the scenario.
+    /// Returns true if the backend uses virtual time, which advances only in [`Backend::tick`]. In
+    /// that case, a step that misses its scheduled time is a scenario error.
     fn has_virtual_time(&self) -> bool;
     /// Advances time until the state may have changed. Returns false if `end` is reached first.
     fn tick(&mut self, end: Time) -> RunResult<bool>;
@@ -103,8 +103,7 @@ pub trait Backend<'p> {
             self.script().accept(self.plan(), fault.nodes().first().copied(), result)
         })
     }
-    /// Schedules the faults of a partition pattern. Nodes with different values in `group_of` end
-    /// up in different partitions.
+    /// Schedules the faults of a partition pattern. `group_of` assigns each node to a partition.
     fn schedule_pattern(&mut self, schedule: FaultPattern, group_of: Vec<usize>);
     /// Starts a node as soon as its current process has exited.
     fn start_when_down(&mut self, node: NodeNo);
@@ -125,7 +124,7 @@ pub trait Backend<'p> {
     /// Returns the client transport for steps such as `send` and `listen`. The transport takes node
     /// addresses as they appear in the scenario.
     fn transport(&mut self) -> &mut dyn Transport;
-    /// Executes a read-only query, without affecting the run if possible.
+    /// Executes a read-only query. Where possible, the query does not affect the run.
     fn query(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult>;
 
     /// Returns the output of `redis-server --version`.
@@ -151,8 +150,7 @@ pub trait Backend<'p> {
     fn stop_workload(&mut self, name: &str) -> RunResult;
     /// Audits the writes of a workload.
     fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>>;
-    /// Returns true if the sink uses the records. If it does not, the audit of a stopped workload
-    /// is skipped.
+    /// Returns true if the sink reads the records. Otherwise, stopped workloads are not audited.
     fn has_reader(&self) -> bool {
         true
     }

@@ -1,7 +1,7 @@
 //! A minimal cluster client that caches slot owners and follows redirections.
 //!
-//! It is used by steps that wait for their replies. Clients that run concurrently with the script
-//! and record their writes are [workloads](sim_engine::workload).
+//! Steps that wait for a reply use this client. For clients that run concurrently with the script
+//! and record their writes, see [workloads](sim_engine::workload).
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -36,7 +36,7 @@ struct PendingCommand {
     asking: bool,
     tries: u32,
     stage: StepClientStage,
-    /// The event that caused the next retry, for causal tracing.
+    /// The event that triggered the pending retry, for causal tracing.
     reason: EventId,
 }
 

@@ -42,7 +42,7 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Fills in the target address for a step that consists of a Redis command without `redis-cli`.
+    /// Fills in the target address for a bare Redis command (one without `redis-cli`).
     pub(super) fn connect_direct(&self, cli: &RedisCli) -> Option<RedisCli> {
         let CliRunMode::Direct(node) = cli.manner else { return None };
         let runs = |node: &NodeNo| self.status(*node) == ProcessStatus::Running;

@@ -19,8 +19,8 @@ pub(crate) struct WatchedCondition<'a> {
     condition: &'a Condition,
     /// The last command's output.
     output: &'a str,
-    /// The node on which the condition was false in the previous evaluation. Checking this node
-    /// first usually avoids scanning a large cluster.
+    /// The node that failed the condition last time. Checking it first usually avoids a scan of the
+    /// whole cluster.
     last_failed: NodeNo,
 }
 
@@ -93,8 +93,8 @@ impl<'a> WatchedCondition<'a> {
         }
     }
 
-    /// Returns true if at least one cluster member is running and `holds` returns true for every
-    /// running member. The callback's second argument is true if the node's cluster state is `ok`.
+    /// Returns true if `holds` is true for every running cluster member, and there is at least one.
+    /// The callback's second argument is true if the node's cluster state is `ok`.
     fn holds_on_all<V: ClusterView + ?Sized>(
         &mut self,
         view: &V,

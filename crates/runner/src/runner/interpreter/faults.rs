@@ -11,7 +11,7 @@ use sim_scenario::step::Pattern;
 use sim_store::rng::Purpose;
 use sim_store::time::Time;
 
-/// The message and the label of a diagnostic.
+/// A diagnostic's message and label.
 type NoEffect = (&'static str, &'static str);
 
 const CUTS_NOTHING: NoEffect = ("this step has no effect", "all these paths are already cut");

@@ -116,13 +116,12 @@ impl ScriptState {
         self.impossible(&message, error.to_string())
     }
 
-    /// Returns true if the run's end time was requested by the user, in which case reaching it is
-    /// not a failure.
+    /// Returns true if the user requested the run's end time. Reaching that time is then not a
+    /// failure.
     pub(crate) fn stops_on_request(&self) -> bool {
         self.until == Some(self.horizon)
     }
 
-    /// Converts the result of a run into an `Ending` and an optional diagnostic.
     #[must_use]
     pub fn ending(&self, plan: &Plan, result: RunResult) -> (Ending, Option<Diagnostic>) {
         match result {
@@ -153,8 +152,8 @@ impl dyn Backend<'_> + '_ {
         for workload in plan.workloads.iter().filter(|workload| workload.started) {
             self.start_workload(&workload.settings.name);
         }
-        // A step's number seeds its random choices. Steps that only inspect the cluster are not
-        // counted, so adding one does not change the run.
+        // Each step's number is the seed for its random choices. Read-only steps are not numbered,
+        // so adding one does not change the run.
         let mut number = 0;
         for (index, step) in plan.steps.iter().enumerate() {
             self.script_mut().span = step.span.clone();

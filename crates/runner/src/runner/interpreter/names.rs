@@ -58,7 +58,7 @@ impl dyn Backend<'_> + '_ {
     }
 }
 
-/// Returns the nodes that match a selector. Each node's role is taken from its own view.
+/// Returns the nodes that match a selector, using the role that each node reports for itself.
 fn select(plan: &Plan, view: &dyn ClusterView, selector: Selector) -> Vec<NodeNo> {
     let master_of = |node| view.myself(node)?.master;
     let follows =
@@ -100,8 +100,8 @@ pub fn resolve(
             PlaceholderValue::Round => planned.round?.to_string(),
         })
     };
-    // Reject a node ID placeholder that cannot be resolved. If the placeholder were left as literal
-    // text, a check that the ID is absent would pass incorrectly.
+    // Reject node ID placeholders that cannot be resolved. Leaving one as literal text would make a
+    // "does not contain" check pass by accident.
     let lines = planned.lines();
     for piece in lines.iter().flat_map(|line| template::pieces(line)) {
         if let TemplatePiece::Pair(_, braces) = piece

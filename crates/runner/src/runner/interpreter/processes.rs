@@ -67,8 +67,8 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Starts a node's process. If the old process is crashing, this waits for it to exit. A
-    /// restart stops the old process first.
+    /// Starts a node's process. Waits for a crashing process to exit first. For a restart, also
+    /// stops the running process.
     pub(super) fn launch(&mut self, action: ProcessAction, node: NodeNo) -> RunResult {
         match self.status(node) {
             ProcessStatus::Crashing => self.wait_for_exit(node)?,

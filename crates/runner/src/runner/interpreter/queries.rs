@@ -50,7 +50,7 @@ impl dyn Backend<'_> + '_ {
         let mut last = None;
         loop {
             match self.inquire(inquiry, deadline) {
-                // The first reply reflects the state before the wait.
+                // If the first reply matches, the condition already held before the wait.
                 Ok(Ok(())) => return Ok(last.is_none().then(|| "already true".to_owned())),
                 Ok(Err(found)) => last = Some(found),
                 Err(Halt::TimeUp) if !self.script().stops_on_request() => break,
@@ -80,8 +80,8 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Sends a query's command the requested number of times, stopping at the first unexpected
-    /// reply. Returns `Halt::TimeUp` if the deadline is reached.
+    /// Runs a query the requested number of times, stopping at the first unexpected reply. Returns
+    /// `Halt::TimeUp` if the deadline is reached.
     pub fn inquire(&mut self, inquiry: &ClientQuery, deadline: Time) -> RunResult<InquiryResult> {
         let nodes = self.target_nodes(&inquiry.asked);
         let follows = matches!(inquiry.asked, QueryTarget::Cluster(_));

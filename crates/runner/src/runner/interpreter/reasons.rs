@@ -15,7 +15,7 @@ use sim_store::slot::SLOTS;
 /// The maximum number of nodes to list by name.
 const NAMED_MAX: usize = 8;
 
-/// The state observed by a failed wait or expectation.
+/// The state that was observed when a wait or expectation failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observed {
     /// A short description of the state.
@@ -25,7 +25,7 @@ pub struct Observed {
 }
 
 impl Observed {
-    /// Creates the label for a failed condition from a description of the state.
+    /// Creates a failed condition's label from a description of the state.
     pub(crate) fn found(state: &str) -> Observed {
         format!("{FOUND}{state}").into()
     }
@@ -47,12 +47,12 @@ pub(crate) enum DownReason {
     /// The node is in a minority partition. Contains the number of reachable masters and the total
     /// number of masters. Only masters with slots are counted.
     Minority(usize, usize),
-    /// Masters have failed and have not been replaced. Contains their names and their total slot
-    /// count.
+    /// Some masters have failed and have not been replaced. The fields are their names and their
+    /// total slot count.
     Failed(Vec<String>, u32),
     /// The number of slots without an owner.
     Unassigned(u16),
-    /// The original problem is resolved, but the master's rejoin delay has not elapsed yet.
+    /// The cluster has recovered, but the master is still waiting out its rejoin delay.
     RejoinDelay,
 }
 
@@ -175,7 +175,7 @@ pub(crate) fn undetected(plan: &Plan, view: &dyn ClusterView) -> Option<String> 
     is_undetected.then(|| "no node has detected the partition yet".to_owned())
 }
 
-/// Explains why nodes that were sent CLUSTER MEET cannot connect to each other.
+/// Explains why nodes cannot connect to each other after a CLUSTER MEET.
 pub(crate) fn why_not_connected(
     plan: &Plan,
     view: &dyn ClusterView,

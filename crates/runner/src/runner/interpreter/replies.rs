@@ -24,8 +24,8 @@ pub(crate) enum Unmet {
 /// A node's name, paired with its reply or with the reason why it did not reply.
 pub(crate) type NamedReply = (String, Result<Reply, &'static str>);
 
-/// Checks the replies to the `n`th repetition of the command. If the replies match and the query is
-/// negated, they are returned as text for use in the failure message.
+/// Checks the replies to the `n`th repetition of the command. If a negated query matches, returns
+/// the replies as text for the failure message.
 pub(crate) fn check_replies(
     inquiry: &ClientQuery,
     replies: &[NamedReply],

@@ -1,7 +1,7 @@
 //! Timers for delayed steps (`after`) and for the expiry of faults (`for`).
 //!
-//! A timer fires on time regardless of the current step, and never advances time itself. Timers
-//! that are due at the same time fire in the order in which they were set.
+//! Timers fire on schedule no matter which step is running, but they never advance the clock.
+//! Timers with the same deadline fire in the order they were set.
 
 use std::collections::BTreeMap;
 use std::mem::replace;
@@ -24,7 +24,7 @@ struct Timer {
 }
 
 enum TimerAction {
-    /// Executes the step. Contains the step's number.
+    /// Executes the step. The value is the step number.
     Execute(u64),
     /// Reverts the step by applying these faults.
     Undo(Vec<Fault>),
@@ -80,8 +80,8 @@ impl dyn Backend<'_> + '_ {
         self.script_mut().timers.add(at, Timer { step, action: TimerAction::Execute(number) });
     }
 
-    /// Returns the faults that revert a step with `for`. Must be called before the step runs,
-    /// because the result depends on the prior network state.
+    /// Returns the faults that undo a step when its `for` duration expires. Must be called before
+    /// the step runs, because the result depends on the prior network state.
     pub(super) fn undo_of(&self, step: &PlannedStep) -> Vec<Fault> {
         match &step.step {
             _ if step.lasts.is_none() => Vec::new(),
@@ -96,8 +96,8 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Schedules the end of a fault. The duration in `pause 7001 for 3s` starts immediately, while
-    /// the duration in `crash 7001 before fsync for 3s` starts when the node crashes.
+    /// Schedules the end of a fault. For `pause 7001 for 3s`, the timer starts immediately. For
+    /// `crash 7001 before fsync for 3s`, it starts when the node crashes.
     pub(super) fn schedule_undo(&mut self, step: &PlannedStep, undo: Vec<Fault>) {
         let Some(delay) = step.lasts else { return };
         let nodes = match &step.step {
@@ -203,8 +203,8 @@ impl dyn Backend<'_> + '_ {
         ))
     }
 
-    /// Fails if a delayed step (`after`) has not run by the end of the script. It is not an error
-    /// if a fault's `for` duration has not expired yet.
+    /// Fails if a delayed step (`after`) has not run by the end of the script. Faults that have yet
+    /// to expire (`for`) are ignored.
     pub(super) fn check_no_step_is_pending(&mut self) -> RunResult {
         let mut timers = self.script().timers.queue.iter();
         let pending = timers.find(|(_, timer)| matches!(timer.action, TimerAction::Execute(_)));

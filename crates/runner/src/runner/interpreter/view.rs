@@ -29,7 +29,7 @@ pub struct PeerEntry {
 pub enum KeyValue {
     Missing,
     String(Vec<u8>),
-    /// The key holds a type other than string.
+    /// The key holds a non-string value.
     Other,
 }
 
@@ -51,7 +51,7 @@ pub trait ClusterView {
     /// Returns the state of the network.
     fn paths(&self) -> &Paths;
 
-    /// Returns true if a node reports `cluster_state:ok`, and false for `fail`.
+    /// Returns true if the node's `cluster_state` is `ok`.
     fn state_ok(&self, node: NodeNo) -> Option<bool>;
     /// Returns the text of a node's CLUSTER INFO.
     fn info(&self, node: NodeNo) -> Option<String>;
@@ -73,7 +73,7 @@ pub trait ClusterView {
     /// with the same owner are merged.
     fn slot_ranges(&self, node: NodeNo) -> Vec<(Slot, Slot, NodeId)>;
 
-    /// Returns true if a node's state is unknown because it does not reply.
+    /// Returns true if the node is not responding, so its state is unknown.
     fn is_unresponsive(&self, _node: NodeNo) -> bool {
         false
     }

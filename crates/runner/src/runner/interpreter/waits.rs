@@ -12,8 +12,8 @@ use sim_store::time::{Span, Time};
 /// The condition that ends a `wait until` step.
 pub struct WaitGoal<'a> {
     condition: WatchedCondition<'a>,
-    /// When waiting for PFAIL, the equivalent condition for FAIL. This condition also ends the
-    /// wait, because a node can be marked as FAIL without first being flagged as PFAIL.
+    /// The matching FAIL condition, if this is a wait for PFAIL. Either condition ends the wait,
+    /// because a node can go straight to FAIL.
     failed: Option<WatchedCondition<'a>>,
 }
 
@@ -40,7 +40,6 @@ impl dyn Backend<'_> + '_ {
         Ok(true)
     }
 
-    /// Returns the current time, and the deadline of a wait that starts now.
     pub(super) fn begin_wait(&self, within: Option<Span>) -> (Time, Time) {
         let begin = self.now();
         (begin, within.map_or(NEVER, |within| begin + within))

@@ -22,8 +22,8 @@ use sim_scenario::step::Step;
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
-/// The default timeout for a `wait until` step without `within`. The session's own time limit of
-/// one year is too long to be a useful timeout.
+/// The default timeout for a `wait until` step without `within`. The session's one-year time limit
+/// would be far too long.
 pub const DEFAULT_WAIT: Span = Span::secs(300);
 
 /// A step that has been parsed and is ready to run. Its result must be passed to
@@ -57,9 +57,8 @@ pub struct FinishedStep {
 }
 
 impl RunningStep {
-    /// Returns true if the session can continue after this step is cancelled. This is only the case
-    /// for steps that observe the cluster, because a scenario cannot replay any other step
-    /// partially.
+    /// Returns true if the session can continue after this step is cancelled. Only steps that
+    /// observe the cluster qualify, because other steps cannot be partially replayed.
     #[must_use]
     pub fn is_cancellable(&self) -> bool {
         matches!(self.work, StepWork::OnCopy(_))
@@ -157,8 +156,8 @@ impl LiveSession<'_> {
         self.run.is_none()
     }
 
-    /// Swaps the running step's `Stage` into or out of the session. A pacer must call this once
-    /// before it uses the session and once afterwards.
+    /// Swaps the running step's `Stage` into or out of the session. A pacer must call this both
+    /// before and after using the session.
     pub fn swap_stage(&mut self, stage: &mut Stage) {
         if self.is_in_step() {
             let empty = || Stage::new(Setup::new(self.plan.header.seed, Vec::new()));

@@ -1,4 +1,4 @@
-//! Ends a run early once the remaining time can no longer change its outcome.
+//! Ends a run early once its outcome can no longer change.
 
 use crate::runner::simulator::Runner;
 use sim_engine::invariants::InvariantChecker;
@@ -7,7 +7,7 @@ use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Step;
 use sim_store::time::{Span, Time};
 
-/// The time that clients need to refresh their slot maps.
+/// How long clients take to refresh their slot maps.
 const UNTIL_CLIENTS_NOTICE: Span = Span::secs(8);
 
 /// The state of the early-exit check.
@@ -17,14 +17,14 @@ pub(crate) struct EarlyEnd {
     pub(crate) quiet_from: usize,
     /// True if the remaining steps give the same result regardless of when they run.
     pub(crate) is_allowed: bool,
-    /// The time since which the cluster has been observed to be quiescent.
+    /// When the cluster was first seen to be quiescent.
     since: Option<Time>,
-    /// True once no more time needs to be simulated.
+    /// True once the rest of the run can be skipped.
     is_over: bool,
 }
 
-/// Returns the index of the first step in the script's passive tail. All steps from there on either
-/// wait or check conditions that cannot change in a quiescent cluster.
+/// Returns the index from which all remaining steps are passive. A passive step only waits, or
+/// checks a condition that cannot change once the cluster is quiescent.
 pub(crate) fn quiet_from(steps: &[PlannedStep]) -> usize {
     let is_quiet = |step: &PlannedStep| {
         step.after.is_none()
@@ -64,7 +64,7 @@ impl Runner<'_> {
         self.script.timers.is_empty() && self.terminals.detached.is_empty()
     }
 
-    /// Returns true if no more time needs to be simulated.
+    /// Returns true if the rest of the run can be skipped.
     pub(crate) fn can_end_early(&mut self) -> bool {
         if !self.early_end.is_allowed || self.early_end.is_over {
             return self.early_end.is_over;
@@ -89,8 +89,8 @@ impl Runner<'_> {
         let quiescent_for = self.early_end.since.map(|since| now.since(since));
         self.early_end.is_over = match &self.judge {
             None => quiescent_for.is_some_and(|span| span >= self.stage.settling_time()),
-            // Within one node timeout, every node pings every other (§7.4.3), so all changes have
-            // propagated.
+            // Every node pings every other node within one node timeout (§7.4.3), so wait that long
+            // for changes to propagate.
             Some(_) if quiescent_for.is_some_and(|span| span < self.stage.node_timeout()) => false,
             Some(judge) => {
                 is_at_rest && judge.borrow_mut().try_settle_early(&self.stage.world)

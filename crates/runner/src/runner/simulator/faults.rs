@@ -38,7 +38,7 @@ struct ActiveNetworkFault {
 
 /// The paths that a network fault affects.
 pub(super) enum Affected {
-    /// All paths between nodes of different groups. Contains each node's group.
+    /// All paths that cross a group boundary. Holds the group index of each node.
     Between(Vec<usize>),
     /// An explicit list of paths.
     Paths(DirectedPaths),
@@ -62,7 +62,7 @@ impl ActiveNetworkFault {
 }
 
 impl Runner<'_> {
-    /// Applies the faults of a step and tracks those that must have an effect.
+    /// Applies a step's faults, and tracks the ones that are required to have an effect.
     pub(super) fn inject_tracked(&mut self, faults: &[Fault]) -> RunResult {
         match faults {
             [Fault::Partition(groups)] => {

@@ -94,12 +94,12 @@ impl LogStore {
         self.step_index = index;
     }
 
-    /// Returns true if live lines are waiting to be shown.
+    /// Returns true if there are new lines for the live log.
     pub(crate) fn has_fresh(&self) -> bool {
         self.fresh.as_ref().is_some_and(|fresh| !fresh.is_empty())
     }
 
-    /// Takes the live lines that have arrived since the last call.
+    /// Takes the lines queued for live output since the last call.
     pub(crate) fn take_fresh(&mut self) -> Vec<LogLine> {
         self.fresh.as_mut().map(std::mem::take).unwrap_or_default()
     }

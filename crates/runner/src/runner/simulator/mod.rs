@@ -61,7 +61,7 @@ pub(super) struct Runner<'a> {
     recent: RecentChanges,
     /// The invariant checker, if checking is enabled.
     judge: Option<Rc<RefCell<InvariantChecker>>>,
-    /// A callback that returns true once the violations found so far are enough to end the run.
+    /// Decides whether to end the run, given the violations found so far.
     pub(super) is_enough: Option<&'a dyn Fn(&Report) -> bool>,
     pub(super) pacer: Option<Pacer<'a>>,
 }
@@ -117,7 +117,7 @@ impl<'a> Runner<'a> {
         runner
     }
 
-    /// Returns a runner for an existing world.
+    /// Creates a runner for an existing world.
     fn on(
         stage: Stage,
         script: ScriptState,

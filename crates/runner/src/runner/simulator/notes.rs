@@ -1,7 +1,7 @@
-//! Prints explanatory notes when a script does not wait for the cluster and gets a result that is
-//! correct but may surprise a new user.
+//! Prints notes about results that are correct but may surprise new users. These usually occur when
+//! a script does not wait for the cluster to react.
 //!
-//! A note only reads the world, so it cannot change the run or its fingerprint.
+//! Notes never modify the `World`, so they do not affect the run or its fingerprint.
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{Backend, ClusterView, WatchedCondition, reasons};
@@ -19,7 +19,7 @@ use sim_store::time::{Span, Time};
 /// Recent steps whose effects take time to propagate.
 #[derive(Debug, Default)]
 pub(crate) struct RecentChanges {
-    /// The last fault, unless the script has started or resumed a node since.
+    /// The most recent fault. Cleared when the script starts or resumes a node.
     fault: Option<RecentFault>,
     /// The nodes that `add-node` or CLUSTER MEET has introduced since the last fault.
     added: Vec<NodeNo>,
@@ -55,8 +55,8 @@ impl Runner<'_> {
             is_permanent.then_some(RecentFault { step, at, victim, is_noted: false });
     }
 
-    /// Returns a note if the cluster looks healthy only because the last fault happened less than a
-    /// node timeout ago.
+    /// Returns a note if the last fault has not been detected yet because the node timeout has not
+    /// elapsed.
     pub(crate) fn undetected_fault(&self) -> Option<String> {
         let fault = self.recent.fault.as_ref()?;
         let (elapsed, timeout) = (self.stage.now().since(fault.at), self.stage.node_timeout());
@@ -97,8 +97,8 @@ impl Runner<'_> {
         ))
     }
 
-    /// Returns the nodes without slots whose ports appear in a command. These are the candidates
-    /// for the newly added node.
+    /// Returns the nodes that a command may have just added, meaning those that it names by port
+    /// and that have no slots.
     fn slotless_nodes_in(&self, cli: &RedisCli) -> Vec<NodeNo> {
         let world = &self.stage.world;
         let is_named = |node: &NodeNo| {
@@ -111,7 +111,8 @@ impl Runner<'_> {
         self.plan.roster.members().filter(is_named).filter(is_empty).collect()
     }
 
-    /// Prints a note before a command that shows the cluster's health while a fault is still undetected.
+    /// Prints a note if a command is about to show the cluster's health before a recent fault has
+    /// been detected.
     pub(crate) fn note_before(&mut self, cli: &RedisCli) -> RunResult {
         let is_first = self.recent.fault.as_ref().is_some_and(|fault| !fault.is_noted);
         if !is_first
@@ -125,8 +126,8 @@ impl Runner<'_> {
         self.emit_note(&note)
     }
 
-    /// Called after a redis-cli process exits. If the command failed, this prints `join`, a note
-    /// that a node was still joining the cluster when the command started.
+    /// Called after a redis-cli process exits. If the command failed, prints the `join` note, which
+    /// says that a node had not finished joining the cluster.
     pub(crate) fn note_after(
         &mut self,
         cli: &RedisCli,

@@ -9,11 +9,11 @@ use sim_engine::network::NodeNo;
 
 impl Runner<'_> {
     pub(super) fn show_new_lines(&mut self, nodes: &[NodeNo]) -> RunResult {
-        // Prefix lines with the node's name if live lines from other nodes may be interleaved.
+        // Prefix each line with the node's name if logs from several nodes may be interleaved.
         let together = nodes.len() > 1 || self.options.live_logs != LiveLogs::None;
         for &node in nodes {
             let lines = self.logs.borrow_mut().take_new(node);
-            // Live lines have already been shown.
+            // With live logging, these lines have already been shown.
             if !self.is_live(node) {
                 self.show_lines(lines, together)?;
             }

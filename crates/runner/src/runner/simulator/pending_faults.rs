@@ -1,5 +1,4 @@
-//! Tracks faults that take effect only on a later event, such as a message, a crash point or a disk
-//! sync.
+//! Tracks faults that wait for a trigger, such as a message, a crash point or a disk sync.
 
 use crate::runner::RunResult;
 use crate::runner::simulator::Runner;
@@ -11,7 +10,7 @@ use sim_scenario::source::ByteSpan;
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
-/// A fault that is not yet known to have been triggered.
+/// A fault that may not have been triggered yet.
 pub(crate) struct PendingFault {
     /// The byte range of the fault's step in the scenario file.
     span: ByteSpan,
@@ -60,8 +59,7 @@ impl PendingEffect {
 }
 
 impl Runner<'_> {
-    /// Applies a fault to one node or path, and registers a later check that the fault had an
-    /// effect.
+    /// Applies a fault to one node or path, and tracks whether it has an effect.
     pub(crate) fn apply_tracked(&mut self, fault: &Fault) -> RunResult {
         let awaited = match *fault {
             Fault::Trap(filter, _) => PendingEffect::Message(filter),

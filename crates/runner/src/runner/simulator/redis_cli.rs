@@ -48,8 +48,8 @@ pub(crate) struct Terminal {
     expects_abort: bool,
     /// The command-line arguments.
     words: Vec<String>,
-    /// The read position in the process's output. This is the index of the last chunk that was read
-    /// and the number of bytes read from that chunk.
+    /// The read position in the process's output, as a chunk index and a byte offset within that
+    /// chunk.
     taken: (usize, usize),
     /// Output that has been read but not shown, because its line is incomplete.
     held_back: Vec<(TextSource, String)>,
@@ -88,7 +88,7 @@ impl Runner<'_> {
         }
     }
 
-    /// Starts redis-cli at a new terminal.
+    /// Starts redis-cli in a new terminal.
     fn open_terminal(&mut self, cli: &RedisCli) -> Terminal {
         let (dies_after, site) = match cli.manner {
             CliRunMode::Aborted(requests) => (Some(requests), Site::Clients),
@@ -296,7 +296,7 @@ impl Runner<'_> {
         self.print_held_back(terminal, rest)
     }
 
-    /// Shows the buffered output, leaving `rest` in the buffer.
+    /// Prints the buffered output and replaces it with `rest`.
     fn print_held_back(
         &mut self,
         terminal: &mut Terminal,

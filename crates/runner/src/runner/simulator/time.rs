@@ -15,8 +15,7 @@ use sim_store::time::{Span, Time};
 /// How often progress is reported, in virtual time.
 const PROGRESS: Span = Span::millis(500);
 
-/// If a cluster starts with some nodes absent, it is given this many node timeouts to detect the
-/// missing nodes and fail over.
+/// How many node timeouts a cluster gets to detect nodes that are down at startup and fail over.
 const TIMEOUTS_TO_SETTLE: u64 = 4;
 
 impl Runner<'_> {

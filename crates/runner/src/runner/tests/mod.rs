@@ -1,5 +1,5 @@
-//! Tests for the messages that are printed when a wait returns immediately or times out, and for
-//! related step behaviour.
+//! Tests for the messages printed when a wait returns immediately or times out, and for related
+//! step behaviour.
 
 mod written;
 

@@ -16,7 +16,7 @@ fn run(name: &str, text: &[u8], until: Option<Time>) -> Summary {
     runner::run(&plan, &Options { until, ..Options::default() }, &mut Silence).summary
 }
 
-/// Returns the fingerprint of running the steps on a six-node cluster.
+/// Runs the steps on a six-node cluster and returns the fingerprint.
 fn of_steps(steps: Vec<String>) -> u64 {
     let text = format!(
         "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\nscript.steps = {steps:?}"

@@ -16,9 +16,9 @@ enum PathEffect {
 }
 
 impl Tracer<'_> {
-    /// Returns the reason why a node has received nothing from a peer since `since`. The earliest
-    /// fault that fully explains the timeout is preferred. If there is none, the latest fault that
-    /// delays messages is used.
+    /// Finds out why a node has not heard from a peer since the given time. Prefers the earliest
+    /// fault that fully explains the timeout, and falls back to the latest fault that delays
+    /// messages.
     pub(super) fn cause_of_timeout(&self, node: NodeNo, about: NodeNo, since: Time) -> Vec<usize> {
         let memory = &self.facts;
         let down =
@@ -65,8 +65,8 @@ impl Tracer<'_> {
         cut
     }
 
-    /// Returns the event in which a node first flagged a peer as PFAIL or FAIL, ignoring flags that
-    /// have since been cleared.
+    /// Returns the event in which a node first flagged a peer as PFAIL or FAIL. Flags that have
+    /// since been cleared are ignored.
     pub(super) fn first_failure_flag(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
         let memory = &self.facts;
         let since = memory.last(Fact::Cleared(node, about));
@@ -77,9 +77,8 @@ impl Tracer<'_> {
         lasting.min().or(failure_flags.last().copied()).into_iter().collect()
     }
 
-    /// Returns the recovery event that allowed a node to clear a peer's failure flag. If there is
-    /// no such event, the peer was merely slow, and the event that set the flag is returned
-    /// instead.
+    /// Returns the event that let a node clear a peer's failure flag. If there is none, the peer
+    /// was just slow, so this returns the event that set the flag.
     pub(super) fn cause_of_clearing(&self, node: NodeNo, about: NodeIx) -> Vec<usize> {
         let memory = &self.facts;
         let failure_flag =

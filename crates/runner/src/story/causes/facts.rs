@@ -11,7 +11,7 @@ use sim_node::effect::notice::NodeRole;
 use sim_store::id::NodeIx;
 use sim_store::time::Span;
 
-/// A key under which the most recent matching event is stored.
+/// A lookup key for the most recent event of a given kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fact {
     /// The process exited or was paused.
@@ -85,7 +85,7 @@ impl LatestFacts {
         events.max().into_iter().collect()
     }
 
-    /// Returns the most recent event for each fact that has occurred.
+    /// Returns the most recent event for each of `facts`, skipping those that never occurred.
     pub(super) fn each_of(&self, facts: impl IntoIterator<Item = Fact>) -> Vec<usize> {
         facts.into_iter().filter_map(|fact| self.last(fact)).collect()
     }

@@ -99,7 +99,7 @@ impl Causes {
 }
 
 impl StoryEvent {
-    /// Returns true if the event was caused from outside the cluster, which makes it a root cause.
+    /// Returns true if the event originated outside the cluster. Such events are root causes.
     #[must_use]
     pub fn is_external(&self) -> bool {
         match self.act {
@@ -143,21 +143,20 @@ impl Tracer<'_> {
             }
             Act::Crashed(node) => self.cause_of_exit(node, None),
             Act::Ended(node, exit) => self.cause_of_exit(node, exit),
-            // The cause of any state loaded from disk is the start of the process.
+            // Attribute state that was loaded from disk to the process start.
             Act::Notice(node, _) if event.is_found => self.facts.each_of([Fact::Back(node)]),
             Act::Notice(node, notice) => self.of_notice(event, node, notice),
         }
     }
 
-    /// Returns true if the event is a process start or exit that coincides with a fault on that
-    /// process.
+    /// Returns true if a process started or exited at the same instant as a fault on that node.
     fn coincides_with_fault(&self, event: &StoryEvent) -> bool {
         let struck = event.act.node().and_then(|node| self.facts.last(Fact::Killed(node)));
         event.act.ends_or_begins() && struck.is_some_and(|at| self.story.turns[at].at == event.at)
     }
 
-    /// Returns the cause of a process exit. This can be a crash, a fault injected since the process
-    /// started, an armed crash point or a fatal problem with the node's files.
+    /// Returns the cause of a process exit: a crash, an injected fault, an armed crash point or a
+    /// fatal problem with the node's files.
     fn cause_of_exit(&self, node: NodeNo, exit: Option<Exit>) -> Vec<usize> {
         let memory = &self.facts;
         let crash = memory.last(Fact::Gone(node)).filter(|_| !self.view.node(node).is_responsive());
@@ -217,8 +216,8 @@ impl Tracer<'_> {
         }
     }
 
-    /// Returns the original PFAIL or FAIL event for a failure flag that the node learned from a
-    /// peer.
+    /// Traces a failure flag that the node learned from a peer back to the original PFAIL or FAIL
+    /// event.
     fn cause_of_learned_failure(
         &self,
         event: &StoryEvent,

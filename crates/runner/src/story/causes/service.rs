@@ -42,8 +42,8 @@ impl Tracer<'_> {
         )
     }
 
-    /// Returns the recovery event that allowed a node to return to `cluster_state:ok`. If there is
-    /// no such event, the node was just waiting for a delay to expire.
+    /// Returns the event that let a node return to `cluster_state:ok`. If there is none, the node
+    /// was only waiting for a delay to expire, so this returns its previous state change.
     pub(super) fn cause_of_state_ok(&self, node: NodeNo) -> Vec<usize> {
         let memory = &self.facts;
         let before = memory.last(Fact::State(node));

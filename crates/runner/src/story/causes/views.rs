@@ -84,16 +84,15 @@ impl Tracer<'_> {
         }
     }
 
-    /// Returns the event that started a slot migration, unless the node has received an admin
-    /// command since then.
+    /// Returns the event that started a slot migration, or `None` if the node has since received an
+    /// admin command.
     fn migration_begun(&self, node: NodeNo, from: NodeIx, to: NodeIx) -> Option<usize> {
         let begun = self.facts.last(Fact::Migration(from, to));
         begun.filter(|&begun| self.facts.last(Fact::AdminCommand(node)).is_none_or(|at| at < begun))
     }
 
-    /// Returns the reason why a slot migration failed, as seen by `node`. A migration fails if a
-    /// command cancels it, if the source or target is failed over, or if the two nodes lose
-    /// contact.
+    /// Finds out why a slot migration failed on `node`. Possible causes are a command that cancels
+    /// it, a failover of the source or target, or a lost connection between them.
     fn end_of_migration(&self, node: NodeNo, from: NodeIx, to: NodeIx) -> Vec<usize> {
         let Some(begun) = self.facts.last(Fact::Migration(from, to)) else { return Vec::new() };
         let ends = [from, to].map(|end| self.find(end));

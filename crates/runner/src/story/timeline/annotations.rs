@@ -1,4 +1,4 @@
-//! Facts about events that are known only after the run, such as which failure reports were counted
+//! Annotations that can only be computed after the run, such as which failure reports were counted
 //! and which commands had an effect.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,11 +19,11 @@ use sim_store::time::{EventId, Time};
 pub(in crate::story) struct Hindsight {
     /// The first fault or state-changing command after the cluster started serving clients.
     pub(in crate::story) first: usize,
-    /// The failure reports that counted towards first marking a master as FAIL. The value is the
+    /// The failure reports that counted when a master was first marked as FAIL, each mapped to the
     /// required quorum.
     pub(super) counted: BTreeMap<usize, u32>,
-    /// The events in which a master was first marked as FAIL. The value is true if the triggering
-    /// failure report was a repeat of an earlier report.
+    /// The events that first marked a master as FAIL. The value is true if the trigger was a
+    /// repeated failure report.
     pub(super) deciding: BTreeMap<usize, bool>,
     /// The simulation events in which replicas were promoted.
     pub(super) promotions: BTreeSet<EventId>,
@@ -93,7 +93,7 @@ impl Hindsight {
     }
 }
 
-/// Returns the slots that `owner` has in a node's view.
+/// Returns the slots assigned to `owner` in a node's view.
 pub(in crate::story) fn slots_of(node_view: &NodeView, owner: NodeIx) -> SlotSet {
     let mut slots = SlotSet::default();
     let runs = node_view.slots().runs().iter();

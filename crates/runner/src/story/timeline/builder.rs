@@ -20,8 +20,8 @@ use sim_store::time::{EventId, Span, Time};
 
 /// The default maximum gap between two events in the same row.
 const WINDOW: Span = Span::secs(1);
-/// The maximum gap for PFAIL and failure report rows. It is wider because each node's pings are due
-/// at different times.
+/// The maximum gap between events in PFAIL and failure report rows. It is longer than `WINDOW`
+/// because nodes send their pings at different times.
 const SUSPICION_WINDOW: Span = Span::secs(5);
 /// The maximum time that a FAIL message is assumed to be in flight.
 pub(super) const MESSAGE_WINDOW: Span = Span::millis(250);
@@ -37,8 +37,7 @@ pub(in crate::story) struct Draft {
     pub(in crate::story) content: RowContent,
     /// The indices of the events that the row describes.
     pub(in crate::story) described: Vec<usize>,
-    /// The indices of the events that the row describes, plus those of any background events before
-    /// the next row.
+    /// The indices of the row's own events and of any background events up to the next row.
     pub(in crate::story) events: Vec<usize>,
 }
 

@@ -9,53 +9,53 @@ use sim_engine::world::view::NodeView;
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 
-/// A node's action in a row, in order of increasing significance.
+/// What a node does in a timeline row. Variants are ordered from least to most significant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Activity {
-    /// Receives an admin command.
+    /// The node receives an admin command.
     Told,
-    /// Adds a peer to its node table.
+    /// The node discovers a new peer.
     Meets,
-    /// Removes a peer from its node table.
+    /// The node forgets a peer.
     Forgets,
-    /// Clears a peer's FAIL flag.
+    /// The node clears a peer's FAIL flag.
     Clear,
-    /// Clears a peer's PFAIL flag.
+    /// The node clears a peer's PFAIL flag.
     Hears,
-    /// Flags a peer as PFAIL.
+    /// The node flags a peer as PFAIL.
     Pfail,
-    /// Receives a failure report. Contains the count so far and the quorum.
+    /// The node receives a failure report. Contains the count so far and the quorum.
     Reports(u32, u32),
-    /// Marks a peer as FAIL.
+    /// The node marks a peer as FAIL.
     Fail,
     /// Enters `cluster_state:fail`.
     Down,
     /// Enters `cluster_state:ok`.
     Ok,
-    /// Refuses a vote or a command, is ineligible for failover, or fails to import slots.
+    /// The node refuses a vote or a command, is ineligible for failover, or fails to import slots.
     No,
     Votes,
-    /// Starts replicating a different master.
+    /// The node starts replicating a different master.
     Replica,
-    /// Gets a new config epoch.
+    /// The node gets a new config epoch.
     Epoch(Epoch),
-    /// Pauses writes for a manual failover.
+    /// The node pauses writes for a manual failover.
     Holds,
     Gives,
     Gets,
-    /// Schedules an election.
+    /// The node schedules an election.
     Waits,
     Asks,
-    /// Loses an election.
+    /// The node loses an election.
     Lost,
-    /// Is promoted to master.
+    /// The node is promoted to master.
     Wins,
     Flush,
-    /// Starts or resumes.
+    /// The process starts or resumes.
     Up,
-    /// Is paused by SIGSTOP.
+    /// The process is paused by SIGSTOP.
     Stop,
-    /// Exits or is killed.
+    /// The process exits or is killed.
     Dead,
 }
 
@@ -81,8 +81,8 @@ pub enum Cell {
 }
 
 impl Activity {
-    /// Returns true if this is a significant action that only a few nodes take. Nodes that take
-    /// such an action get their own column even in a large cluster.
+    /// Returns true for significant actions, such as a promotion. Nodes that take them get their
+    /// own column even in a large cluster.
     #[must_use]
     pub fn is_leading(self) -> bool {
         self >= Activity::Holds || self == Activity::Replica
@@ -122,8 +122,8 @@ impl Activity {
 }
 
 impl NodeSymbol {
-    /// Returns a node's status. Failure flags are only considered for the peers in
-    /// `shown_failures`, which are the peers whose failure appears in the timeline.
+    /// Returns a node's status. PFAIL and FAIL flags are ignored unless the peer is in
+    /// `shown_failures`.
     pub(super) fn of(node_view: &NodeView, shown_failures: &BTreeSet<NodeIx>) -> NodeSymbol {
         if !node_view.is_responsive() {
             NodeSymbol::Gone
@@ -150,7 +150,7 @@ impl NodeSymbol {
     }
 }
 
-/// Returns the action of each node that takes part in a row.
+/// Returns what each node does in a row.
 pub(super) fn words(content: &RowContent) -> Vec<(NodeNo, Activity)> {
     let all = |nodes: &[NodeNo], word: Activity| nodes.iter().map(|&node| (node, word)).collect();
     let firsts =

@@ -10,8 +10,8 @@ use sim_store::id::NodeIx;
 use sim_store::time::Time;
 
 impl TimelineBuilder<'_> {
-    /// Returns true if the node marks the peer as FAIL while handling the same message as event
-    /// `at`.
+    /// Returns true if the message that triggered event `at` also makes the node mark the peer as
+    /// FAIL.
     pub(super) fn decides(&self, at: usize, node: NodeNo, peer: NodeIx) -> bool {
         let event = self.story.turns[at].event;
         let mut rest =
@@ -91,8 +91,8 @@ impl TimelineBuilder<'_> {
         Some(RowContent::Decides { node, by, about, tally, again, refuses: false })
     }
 
-    /// Returns the row for a change to `cluster_state:fail`, unless it can be merged into the FAIL
-    /// row that caused it.
+    /// Returns the row for a node entering `cluster_state:fail`, or `None` if the change was merged
+    /// into the preceding FAIL row.
     pub(super) fn refuses(&mut self, now: Time, node: NodeNo, why: Coverage) -> Option<RowContent> {
         let recent =
             |draft: &&mut Draft| now.since(draft.until) <= MESSAGE_WINDOW && self.only.is_none();

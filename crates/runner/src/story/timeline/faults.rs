@@ -78,7 +78,8 @@ impl RowFormatter<'_> {
         }
     }
 
-    /// Describes the final addresses of nodes that were moved, possibly more than once.
+    /// Describes where nodes were moved to. If a node moved several times, only its final address
+    /// is shown.
     fn moved(&self, faults: &[Fault]) -> String {
         let mut places: Vec<(NodeNo, SocketAddr)> = Vec::new();
         for fault in faults {
@@ -148,8 +149,8 @@ impl RowFormatter<'_> {
     }
 }
 
-/// If the paths form a one-way cut between two disjoint sets of nodes, returns the source set and
-/// the destination set. The paths must lead from every source to every destination.
+/// Returns the sources and destinations of a one-way cut. Returns `None` unless the two sets are
+/// disjoint and `paths` connects every source to every destination.
 fn one_way(paths: &[(Site, Site)]) -> Option<(Vec<NodeNo>, Vec<NodeNo>)> {
     let pairs = paths.iter().map(|(from, to)| from.node().zip(to.node()));
     let pairs: Vec<(NodeNo, NodeNo)> = pairs.collect::<Option<_>>()?;

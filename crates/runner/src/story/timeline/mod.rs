@@ -37,7 +37,7 @@ use sim_store::time::Time;
 #[derive(Debug)]
 pub struct Timeline {
     pub names: Names,
-    /// The time of the first fault or command, which is the origin of all printed times.
+    /// The time of the first fault or command. All printed times are relative to it.
     pub zero: Time,
     /// The shards at time zero.
     pub shards: Vec<Shard>,
@@ -71,8 +71,7 @@ pub struct Line {
     pub served: u16,
     /// The indices of the events that the row describes.
     pub told: Vec<usize>,
-    /// The indices of the events that the row describes, plus those of any background events before
-    /// the next row.
+    /// The indices of the row's own events and of any background events up to the next row.
     pub turns: Vec<usize>,
 }
 
@@ -150,7 +149,7 @@ fn lines(
             text: formatter.sentence(&draft.content),
             plot: draft.content.clone(),
             cells,
-            // A notice can be delayed while the node saves nodes.conf, so use the higher of the two
+            // Notices can be delayed while the node saves nodes.conf, so use the higher of the two
             // counts.
             served: served(&view, &holding, draft.until).len().max(then),
             told: draft.described.clone(),

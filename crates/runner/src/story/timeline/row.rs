@@ -10,9 +10,9 @@ use sim_store::time::Millis;
 /// The content of a timeline row. Nodes are listed in the order in which they acted.
 #[derive(Debug, Clone, PartialEq)]
 pub enum RowContent {
-    /// A command from the script that changed the cluster.
+    /// A script command that changed the cluster.
     Typed(String),
-    /// Nodes receive an admin command from a client other than the script's current redis-cli.
+    /// Nodes receive an admin command that did not come from the script's current redis-cli.
     Told(Vec<NodeNo>, AdminCommand),
     /// Network, disk or clock faults.
     Disturbed(Vec<Fault>),
@@ -22,17 +22,17 @@ pub enum RowContent {
     Back(StartKind, Vec<NodeNo>),
     /// Nodes flag peers as PFAIL.
     Suspects {
-        /// Each pair is a node and the peer that it flagged.
+        /// `(node, peer)` pairs, one for each PFAIL flag.
         pairs: Vec<(NodeNo, NodeNo)>,
-        /// The node timeout, if this row is the first to detect the failure.
+        /// The node timeout. Only set on the row where the failure is first detected.
         allowed: Option<Millis>,
     },
     /// Nodes clear PFAIL before any node has marked the peer as FAIL.
     Relieved {
-        /// Each pair is a node and the peer that replied again.
+        /// `(node, peer)` pairs, one for each cleared flag.
         pairs: Vec<(NodeNo, NodeNo)>,
     },
-    /// Masters send failure reports to the node that will reach the quorum first.
+    /// Masters send failure reports to the first node to reach the quorum.
     Tells {
         /// The receiver of the reports.
         to: NodeNo,
@@ -50,13 +50,13 @@ pub enum RowContent {
         by: Option<NodeNo>,
         about: Vec<NodeNo>,
         tally: MasterCount,
-        /// True if that report repeats an earlier one, and the node has itself flagged the peer as
-        /// PFAIL in the meantime.
+        /// True if the deciding report was a duplicate, and the node has flagged the peer as PFAIL
+        /// since the original report.
         again: bool,
         /// True if the node is a master with slots and now refuses clients.
         refuses: bool,
     },
-    /// Further nodes mark the peers as FAIL, usually on receiving a FAIL message.
+    /// Other nodes also mark the peers as FAIL, usually after receiving a FAIL message.
     Hears {
         nodes: Vec<NodeNo>,
         about: Vec<NodeNo>,
@@ -72,7 +72,7 @@ pub enum RowContent {
     /// A replica schedules an election.
     Waits {
         node: NodeNo,
-        /// The delay before it requests votes.
+        /// The delay before the replica requests votes.
         delay: Millis,
         /// The number of other replicas with a higher replication offset.
         rank: u32,
@@ -101,21 +101,21 @@ pub enum RowContent {
         epoch: Epoch,
         from: Vec<NodeNo>,
         why: Denial,
-        /// The replica that they voted for instead, if that is the reason.
+        /// The replica that the masters had already voted for, if that is why they refused.
         rival: Option<NodeNo>,
     },
     /// Elections time out without a majority.
     GivesUp {
         nodes: Vec<NodeNo>,
-        /// The number of votes that the first replica received.
+        /// The number of votes received by the first replica in `nodes`.
         votes: u32,
-        /// The number of votes that it needed.
+        /// The number of votes needed to win.
         needed: u32,
     },
     /// A replica is promoted to master.
     Wins {
         node: NodeNo,
-        /// The slots that it takes over.
+        /// The slots that the replica takes over.
         slots: Box<SlotSet>,
         epoch: Epoch,
         /// False for a takeover without an election.
@@ -144,7 +144,7 @@ pub enum RowContent {
         to: NodeNo,
         /// The number of slots.
         slots: u16,
-        /// True if the migration starts, and false if it has failed.
+        /// True when the migration starts, false when it fails.
         begins: bool,
     },
     /// A master gets a new config epoch.
@@ -169,7 +169,7 @@ pub enum RowContent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Occupant {
     Nothing,
-    /// The connecting node has that address, so it connects to itself.
+    /// The connecting node now has the address, so it connects to itself.
     Itself,
     /// A third node has that address.
     Other(NodeNo),
@@ -185,7 +185,7 @@ pub struct MasterCount {
     pub with_itself: bool,
 }
 
-/// The way in which a process stopped running.
+/// Why a process stopped running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StopCause {
     /// Killed by SIGKILL.
@@ -202,7 +202,7 @@ pub enum StopCause {
     Paused,
 }
 
-/// The way in which a process started running.
+/// How a process was started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartKind {
     /// Started for the first time.

@@ -201,7 +201,7 @@ impl RowFormatter<'_> {
             0 => String::new(),
             1 if nodes.len() == 1 => " and refuses clients".to_owned(),
             count if count >= nodes.len() => " and refuse clients".to_owned(),
-            // The remaining nodes do not change their cluster state.
+            // Only some of the nodes enter `cluster_state:fail`, so list them.
             count => {
                 let refuse = verb(count, "refuses", "refuse");
                 format!("; {} {refuse} clients", self.names.list(refusing))
@@ -307,7 +307,7 @@ fn shortened(command: &str) -> String {
     format!("{} ...", &begin[..end])
 }
 
-/// Returns the first nodes and the second nodes of the pairs as two lists, without duplicates.
+/// Unzips the pairs into two lists and removes duplicates from each.
 pub(super) fn ends(pairs: &[(NodeNo, NodeNo)]) -> (Vec<NodeNo>, Vec<NodeNo>) {
     let (mut firsts, mut seconds) = (Vec::new(), Vec::new());
     for &(first, second) in pairs {

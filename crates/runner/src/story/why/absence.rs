@@ -12,7 +12,7 @@ use sim_store::time::{Span, Time};
 /// A period in which a node could not reply to some or all of its peers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Absence {
-    /// The event that started the period.
+    /// The index of the event at the start of the period.
     pub(super) start_event: usize,
     pub(super) from: Time,
     /// The end time, if the period ended.
@@ -21,29 +21,30 @@ pub(super) struct Absence {
     pub(super) back: Option<usize>,
     /// True if the process kept running and only the network was cut.
     pub(super) is_cut: bool,
-    /// The event that started the node's next absence, or the end of the searched range.
+    /// The index of the event that starts the next `Absence`, or the end of the search range if
+    /// there is none.
     pub(super) next: usize,
 }
 
 impl Absence {
-    /// Returns the duration of the period up to `until`.
+    /// Returns the length of the period, ignoring any time after `until`.
     pub(super) fn length(&self, until: Time) -> Span {
         self.to.unwrap_or(until).min(until).since(self.from)
     }
 
-    /// Returns the duration if the period ended by `until`.
+    /// Returns the length of the period, or `None` if it had not ended by `until`.
     pub(super) fn lasted(&self, until: Time) -> Option<Span> {
         self.to.filter(|&to| to <= until).map(|to| to.since(self.from))
     }
 
-    /// Returns true if `other` covers the time from `since` to the end of this period.
+    /// Returns true if `other` started no later than `since` and ended no earlier than this period.
     pub(super) fn is_covered_by(&self, other: &Absence, since: Time) -> bool {
         let is_longer = other.to.is_none_or(|to| self.to.is_some_and(|back| to >= back));
         other.from <= since && is_longer
     }
 }
 
-/// Returns a node's absences within a range of events.
+/// Returns the periods in which a node was unavailable, within a range of events.
 pub(super) fn absences(story: &Story<'_>, node: NodeNo, events: Range<usize>) -> Vec<Absence> {
     let (mut found, mut cuts) = (Vec::new(), Cuts::default());
     let (mut away, mut cut): (Option<Absence>, Option<Absence>) = (None, None);

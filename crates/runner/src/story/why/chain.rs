@@ -19,7 +19,7 @@ pub struct Reason {
     /// The time of the step's last event.
     pub until: Time,
     pub text: String,
-    /// The indices of the steps that directly caused this one.
+    /// The indices of this step's direct causes.
     pub after: Vec<usize>,
 }
 
@@ -48,7 +48,8 @@ impl<'i, 's> Chain<'i, 's> {
         Chain { explainer, events, drafts, links }
     }
 
-    /// Returns the most recent direct cause of the targets, phrased to follow "because".
+    /// Describes the most recent direct cause of `targets`. The text is meant to follow the word
+    /// "because".
     pub(super) fn nearest(&self, targets: &[usize]) -> Option<String> {
         let is_target = |draft: &Draft| draft.described.iter().any(|event| targets.contains(event));
         let target = self.drafts.iter().rposition(is_target);

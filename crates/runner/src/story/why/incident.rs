@@ -26,7 +26,7 @@ pub enum Incident {
 }
 
 impl Explainer<'_> {
-    /// Explains why an incident happened. If it never happened, explains why not.
+    /// Explains why an incident occurred, or why it did not.
     pub(super) fn happened(
         &self,
         incident: Incident,
@@ -101,7 +101,7 @@ impl Explainer<'_> {
         }
     }
 
-    /// Returns all slots that moved between two nodes from event `since` onwards.
+    /// Returns the slots that moved from `source` to `target`, starting at event `since`.
     fn moved(&self, since: usize, source: NodeIx, target: Option<NodeIx>) -> SlotSet {
         let mut slots = SlotSet::default();
         for event in &self.story.turns[since..] {
@@ -174,7 +174,7 @@ impl Explainer<'_> {
         Ok(answer)
     }
 
-    /// Explains why a promoted replica did not take over sooner, if something blocked it.
+    /// Explains what delayed a replica's promotion, if anything.
     fn delayed(&self, promoted: usize) -> Option<Answer> {
         let StoryEvent { at, act: Act::Notice(successor, Notice::Promoted { .. }), .. } =
             self.story.turns[promoted]
@@ -191,8 +191,8 @@ impl Explainer<'_> {
 
     /// Selects the master that a "why no failover" question refers to.
     ///
-    /// This is the given node, or its master if the node is a replica. If no node is given, it is
-    /// the master that was unavailable for the longest time.
+    /// If `node` is a replica, its master is selected; otherwise, the node itself. If `node` is
+    /// `None`, the master with the longest downtime is selected.
     fn unreplaced_master(&self, node: Option<NodeNo>, end: usize) -> Option<NodeNo> {
         if let Some(node) = node {
             return Some(self.master_of(node, end).unwrap_or(node));

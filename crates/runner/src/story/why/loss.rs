@@ -45,7 +45,7 @@ impl Explainer<'_> {
         Ok(answer)
     }
 
-    /// Returns the events that correspond to the cause of a loss.
+    /// Finds the events that caused a write to be lost.
     fn loss_events(&self, cause: Cause) -> Vec<usize> {
         let last = |fits: &dyn Fn(NodeNo, Notice) -> bool| {
             self.story.turns.iter().rposition(|event| match event.act {

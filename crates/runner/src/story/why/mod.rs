@@ -53,9 +53,9 @@ pub struct Answer {
     pub claim: String,
     /// A short reason, if one was found.
     pub because: Option<String>,
-    /// The time at which the statement became true, if it was not true from the start.
+    /// When the statement became true, or `None` if it was true from the start.
     pub from: Option<Time>,
-    /// The time at which the statement stopped being true, if it did.
+    /// When the statement stopped being true, or `None` if it never did.
     pub to: Option<Time>,
     /// True if the statement describes an instant rather than a lasting state.
     pub is_moment: bool,
@@ -83,7 +83,7 @@ pub(super) struct Explainer<'s> {
     pub(super) zero: Time,
 }
 
-/// Returns the origin of all printed times.
+/// Returns the reference time for all printed timestamps.
 #[must_use]
 pub fn zero(story: &Story<'_>) -> Time {
     Hindsight::of(story).zero(story)
@@ -217,13 +217,13 @@ impl<'s> Explainer<'s> {
         Ok(answer)
     }
 
-    /// Returns true if the interval started with or after the first fault or command.
+    /// Returns true if the interval started no earlier than the first fault or command.
     fn has_begun(&self, interval: &ConditionInterval) -> bool {
         interval.from >= self.zero
             && interval.events_before.is_some_and(|events| events > self.hindsight.first)
     }
 
-    /// Returns what prevented the subject from becoming true during the interval.
+    /// Finds out why the subject stayed false during the interval.
     fn obstacle(&self, subject: &Subject, interval: &ConditionInterval) -> Blocker {
         let until = interval.to.unwrap_or(self.story.ended);
         let end = self.story.turns.partition_point(|event| event.at <= until);
@@ -239,7 +239,7 @@ impl<'s> Explainer<'s> {
         found.unwrap_or_else(|| Blocker { because: None, events: obstacles(self, subject, until) })
     }
 
-    /// Explains why an interval started.
+    /// Explains why the subject became true or false at the start of `interval`.
     fn of_interval(&self, subject: &Subject, interval: &ConditionInterval) -> Answer {
         let event = interval
             .events_before
@@ -261,9 +261,9 @@ impl<'s> Explainer<'s> {
         answer
     }
 
-    /// Returns the given event. If the event is a process exit, the exits of all other nodes that
-    /// are down are included too, because the last exit alone does not explain why the whole
-    /// cluster is down.
+    /// If `event` is a process exit, returns it together with the exits of all other nodes that are
+    /// down. A single exit does not explain why the whole cluster is down. Any other event is
+    /// returned on its own.
     fn with_other_exits(&self, event: Option<usize>) -> Vec<usize> {
         let Some(event) = event else { return Vec::new() };
         let events = &self.story.turns;
@@ -281,8 +281,8 @@ impl<'s> Explainer<'s> {
         ended
     }
 
-    /// Builds the error for a "why not" question whose subject was actually true, either for the
-    /// whole run or at the given time.
+    /// Builds the error for a "why not" question when the subject was in fact true, either at `at`
+    /// or throughout the run.
     fn always(&self, subject: &Subject, at: Option<Time>) -> NoAnswer {
         const LOOK: &str = "run `sim timeline` to see what happened";
         let is_serving = matches!(
@@ -307,8 +307,8 @@ impl<'s> Explainer<'s> {
         NoAnswer { message, hint }
     }
 
-    /// Builds the error for a "why" question whose subject was actually false, either for the whole
-    /// run or at the given time.
+    /// Builds the error for a "why" question when the subject was in fact false, either at `at` or
+    /// throughout the run.
     fn never(
         &self,
         subject: &Subject,
@@ -384,9 +384,8 @@ impl<'s> Explainer<'s> {
             .map(|(at, _)| at)
             .collect();
         if targets.is_empty() {
-            // The invariant was violated because something did not happen. Explain why the affected
-            // nodes still refuse clients. If they do not, explain their last significant event
-            // instead.
+            // No single event caused the violation. Explain why the affected nodes still refuse
+            // clients, or fall back to their last significant event.
             let before =
                 events().filter(|(_, event)| event.at <= violation.at && is_about(&event.act));
             let before = || before.clone().rev();

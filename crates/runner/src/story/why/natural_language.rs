@@ -102,8 +102,8 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<Strin
             }
         }
     }
-    // "Gone" means "lost" when it refers to data. In a phrase like "a node has gone down", it can
-    // be ignored.
+    // In a question about data, "gone" means "lost". Elsewhere, as in "a node has gone down", it is
+    // ignored.
     if topics == [QuestionTopic::Data] && words.iter().any(|word| word == "gone") {
         topics.push(QuestionTopic::Loss);
     }

@@ -1,8 +1,8 @@
 //! Explains a missing failover by finding the first protocol step that did not happen.
 //!
-//! The steps are: the master stops replying, other masters flag it as PFAIL (§6.1), a quorum marks
-//! it as FAIL (§6.3), the replica is eligible to request votes (§8.2), and it wins a majority
-//! (§8.4).
+//! A failover has five steps. The master stops replying, other masters flag it as PFAIL (§6.1), and
+//! a quorum marks it as FAIL (§6.3). The replica then becomes eligible to request votes (§8.2) and
+//! wins a majority (§8.4).
 
 use crate::story::narration::{duration, millis, verb};
 use crate::story::why::Explainer;
@@ -19,7 +19,7 @@ use sim_store::time::Span;
 /// The reason why something did not happen.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Blocker {
-    /// An explanation, if the events alone do not provide one.
+    /// An optional explanation, for cases where the events are not self-explanatory.
     pub(super) because: Option<String>,
     /// The events that serve as evidence.
     pub(super) events: Vec<usize>,
@@ -31,7 +31,7 @@ impl Blocker {
     }
 }
 
-/// A replica that did not replace its master, and the range of events to search for the reason.
+/// The context for working out why a replica did not replace its master.
 pub(super) struct Candidacy<'i, 's> {
     pub(super) explainer: &'i Explainer<'s>,
     pub(super) replica: NodeNo,
@@ -43,8 +43,8 @@ pub(super) struct Candidacy<'i, 's> {
 }
 
 impl Explainer<'_> {
-    /// Explains why a replica had not replaced its master by event `end`. The text is appended to a
-    /// sentence about the replica, so it refers to the replica as "it".
+    /// Explains why a replica had not replaced its master by the time of event `end`. The text
+    /// refers to the replica as "it", because it continues a sentence about the replica.
     pub(super) fn no_failover(&self, replica: NodeNo, end: usize) -> Option<Blocker> {
         Some(self.candidacy(replica, end)?.obstacle())
     }
@@ -66,8 +66,8 @@ impl Explainer<'_> {
         Some(Candidacy { explainer: self, replica, master, name, begin, end })
     }
 
-    /// Returns a sentence stating that a master had not been replaced by event `end`, along with
-    /// the reason.
+    /// Explains why `master` had not been replaced by the time of event `end`. Returns the
+    /// statement and its reason.
     pub(super) fn why_not_replaced(&self, master: NodeNo, end: usize) -> (String, Blocker) {
         let replicas = self.replicas_of(master, end);
         let master_name = self.names.of_node(master);
@@ -91,7 +91,7 @@ impl Explainer<'_> {
         (claim, obstacle)
     }
 
-    /// Explains why a node had not been marked as FAIL by event `end`.
+    /// Explains why a node had not been marked as FAIL by the time of event `end`.
     pub(super) fn no_failure(&self, node: NodeNo, end: usize) -> Blocker {
         let name = self.view_before(end).node(node).name();
         let begin = self.hindsight.first.min(end);
@@ -109,8 +109,8 @@ impl Explainer<'_> {
         }
     }
 
-    /// Returns a master's replicas at time zero, plus any nodes that had become its replicas by
-    /// event `end`.
+    /// Returns a master's initial replicas, plus any nodes that became its replicas before event
+    /// `end`.
     fn replicas_of(&self, master: NodeNo, end: usize) -> Vec<NodeNo> {
         let all = self.story.plan.roster.members();
         all.filter(|&node| node != master && self.master_of(node, end) == Some(master)).collect()
@@ -135,8 +135,7 @@ impl Candidacy<'_, '_> {
         (from..self.end).filter(|&at| is_match(&self.explainer.story.turns[at])).collect()
     }
 
-    /// Finds the reason why the failover did not happen. Events after the start of the master's
-    /// next `Absence` are ignored.
+    /// Finds out why there was no failover. The search stops at the master's next `Absence`.
     fn obstacle(&self) -> Blocker {
         let absence = self.furthest();
         let (since, end) =
@@ -178,8 +177,8 @@ impl Candidacy<'_, '_> {
         })
     }
 
-    /// Returns the replica's own downtime if that downtime prevented the failover. This is the case
-    /// if it started before the replica could request votes and lasted until the master came back.
+    /// Returns the replica's own downtime if it prevented the failover. To count, the replica must
+    /// have gone down before it could request votes and stayed down until the master came back.
     fn down_with_master(&self, absence: &Absence) -> Option<Absence> {
         let story = self.explainer.story;
         let timeout =
@@ -198,7 +197,7 @@ impl Candidacy<'_, '_> {
         all.into_iter().find(|downtime| !downtime.is_cut && absence.is_covered_by(downtime, latest))
     }
 
-    /// Returns the master's `Absence` during which the failover made the most progress.
+    /// Returns the `Absence` in which the failover got furthest.
     fn furthest(&self) -> Option<Absence> {
         let all = absences(self.explainer.story, self.master, self.begin..self.end);
         all.into_iter().max_by_key(|absence| {
@@ -211,7 +210,7 @@ impl Candidacy<'_, '_> {
         absence.to.map_or(u64::MAX, |to| to.since(absence.from).as_micros())
     }
 
-    /// Returns the events in which nodes flagged the master as PFAIL during the given `Absence`.
+    /// Returns the events in which nodes flagged the master as PFAIL during `absence`.
     fn suspicions(&self, absence: &Absence) -> Vec<usize> {
         let is_then =
             |&at: &usize| absence.to.is_none_or(|to| self.explainer.story.turns[at].at <= to);
@@ -223,7 +222,7 @@ impl Candidacy<'_, '_> {
         all
     }
 
-    /// Returns the events in which nodes marked the master as FAIL because of the given `Absence`.
+    /// Returns the events in which nodes marked the master as FAIL because of `absence`.
     fn failures(&self, absence: &Absence) -> Vec<usize> {
         let mut all = self.notices(
             absence.start_event,
@@ -243,7 +242,7 @@ impl Candidacy<'_, '_> {
         Some(Blocker { because: self.explainer.rival(&last), events: last })
     }
 
-    /// Explains why the master was not marked as FAIL during the given `Absence`.
+    /// Explains why the master was not marked as FAIL during `absence`.
     fn not_failed(&self, absence: &Absence) -> Blocker {
         let explainer = self.explainer;
         let (name, suspicions) = (self.name_of(self.master), self.suspicions(absence));

@@ -10,12 +10,12 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
 
-/// The maximum number of masters for which a missing failover is explained.
+/// The maximum number of "no failover" notes.
 const NOTES_MAX: usize = 2;
 
 impl Explainer<'_> {
-    /// Returns notes that explain why an outage never ends. Possible reasons are that no replica
-    /// takes over, that a node missed the failover, or that nodes have stale addresses.
+    /// Returns notes on why an outage never ends: no replica takes over, a node missed the
+    /// failover, or nodes have stale addresses.
     pub(super) fn notes(&self, targets: &[usize], interval: &ConditionInterval) -> Vec<String> {
         let is_down = |&&at: &&usize| {
             let act = &self.story.turns[at].act;
@@ -78,8 +78,8 @@ impl Explainer<'_> {
         let knows_new_epoch = new
             .name()
             .is_some_and(|successor| node_view.config_epoch_of(successor) == new.config_epoch());
-        // A master with a higher config epoch wins every slot except those that this node is
-        // importing (§5.8.3).
+        // A higher config epoch normally wins, but not for slots that this node is importing
+        // (§5.8.3).
         Some(match knows_new_epoch {
             true => {
                 let first =

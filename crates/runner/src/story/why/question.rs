@@ -20,17 +20,17 @@ use sim_scenario::words::{self, Cursor, Line, Word, unknown};
 /// A question about a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Question {
-    /// Asks why the subject holds.
+    /// Asks why the subject is true.
     Why(Subject),
-    /// Asks why the subject does not hold.
+    /// Asks why the subject is false.
     WhyNot(Subject),
-    /// Asks why an incident happened.
+    /// Asks why an incident occurred.
     Incident(Incident),
     /// Asks why an incident did not happen.
     Missing(Incident),
-    /// Asks why a write was lost, optionally to a specific key.
+    /// Asks why a write was lost. The question can be limited to one key.
     Lost(Option<String>),
-    /// Asks why a node refused a command with this prefix.
+    /// Asks why a node refused a command. The string is a prefix of the command.
     Refused(NodeNo, String),
     /// Asks why any node refused a command.
     Refusal,
@@ -44,7 +44,7 @@ pub const FORMS: &str = "`why did 7000 fail?`, `why was there no failover?`; any
     refused COMMAND`; `broken INVARIANT`";
 
 impl Question {
-    /// Returns what must be recorded during the run to answer the question.
+    /// Returns the recording options needed to answer the question.
     #[must_use]
     pub fn recording_options(&self) -> RecordingOptions {
         match self {
@@ -59,9 +59,8 @@ impl Question {
         }
     }
 
-    /// Returns a less strict question to try if the premise of this one never held. When users say
-    /// that the cluster failed, they usually mean that at least one node refused clients, not all
-    /// of them.
+    /// Returns a looser version of the question, for use if its premise is false. By "the cluster
+    /// failed", users usually mean that some node refused clients, not that all of them did.
     #[must_use]
     pub fn fallback(&self) -> Option<Question> {
         match self {

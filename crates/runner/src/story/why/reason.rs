@@ -36,8 +36,8 @@ impl Explainer<'_> {
         self.story.node(name).map_or("an unknown node", |node| self.names.of_node(node))
     }
 
-    /// Returns an explanation if all the events are PFAIL events and the masters involved are too
-    /// few to form a quorum.
+    /// Explains that too few masters flagged a peer as PFAIL to reach the quorum. Returns `None`
+    /// unless all `targets` are PFAIL events.
     pub(super) fn too_few(&self, targets: &[usize]) -> Option<String> {
         let mut peer = None;
         let mut masters: Vec<NodeNo> = Vec::new();
@@ -60,8 +60,8 @@ impl Explainer<'_> {
         (count < needed).then(|| format!("only {text}, and the quorum is {needed}"))
     }
 
-    /// Returns an explanation if `targets` consists of a single event in which another replica was
-    /// promoted.
+    /// Explains that another replica was promoted first. Returns `None` unless `targets` is a
+    /// single promotion event.
     pub(super) fn rival(&self, targets: &[usize]) -> Option<String> {
         let [target] = targets else { return None };
         let Act::Notice(rival, Notice::Promoted { by, .. }) = self.story.turns[*target].act else {
@@ -84,8 +84,8 @@ impl Explainer<'_> {
         targets.iter().all(is_match)
     }
 
-    /// Explains the target events. A node that is already the subject of `claim` is referred to as
-    /// "it".
+    /// Explains the events in `targets`. If `claim` starts with a node's name, the explanation
+    /// refers to that node as "it".
     pub(super) fn because(
         &self,
         claim: &str,
@@ -120,8 +120,7 @@ impl Explainer<'_> {
     /// Returns an explanation if the node refuses clients because it has just started.
     pub(super) fn has_just_started(&self, claim: &str, event: usize) -> Option<String> {
         let node = self.story.turns[event].act.node()?;
-        // Skip the notices about state loaded from disk to find the event in which the process
-        // started.
+        // Find the process start, skipping the notices for state that was loaded from disk.
         let is_on_node = |at: &usize| self.story.turns[*at].act.node() == Some(node);
         let start =
             (0..=event).rev().filter(is_on_node).find(|&at| !self.story.turns[at].is_found)?;

@@ -12,12 +12,12 @@ use sim_scenario::step::Step;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
     Condition(Condition),
-    /// A command would get the expected reply.
+    /// A query, which is true whenever its reply would match the assertion.
     Reply(ClientQuery),
 }
 
 impl Subject {
-    /// Returns what must be recorded during the run to track the subject.
+    /// Returns the recording options needed to track the subject.
     pub(super) fn recording_options(&self) -> RecordingOptions {
         let (condition, reply) = match self {
             Subject::Condition(condition) => (Some(condition.clone()), None),
@@ -28,7 +28,7 @@ impl Subject {
 }
 
 impl Explainer<'_> {
-    /// Returns a sentence stating that the subject holds or does not hold.
+    /// Returns a sentence saying that the subject is true or false, depending on `holds`.
     pub(super) fn claim(&self, subject: &Subject, holds: bool) -> String {
         match subject {
             Subject::Condition(condition) => self.condition(condition, holds),
@@ -46,7 +46,7 @@ impl Explainer<'_> {
         }
     }
 
-    /// States that a step's condition is true or false, quoting it in scenario syntax.
+    /// Formats a step's condition in scenario syntax, followed by "is true" or "is false".
     pub(super) fn quoted(&self, step: Step, holds: bool) -> String {
         let text = self.formal(step);
         if holds { format!("`{text}` is true") } else { format!("`{text}` is false") }

@@ -18,7 +18,7 @@ const PER_KIND_MAX: usize = 3;
 pub struct Prompt {
     /// The time of the event that the question is about.
     pub at: Time,
-    /// A description of that event.
+    /// A description of the event.
     pub what: String,
     pub question: String,
 }
@@ -53,8 +53,7 @@ pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
 }
 
 impl Explainer<'_> {
-    /// Builds a suggestion for each event for which `ask` returns `Some`. Duplicate questions are
-    /// skipped.
+    /// Calls `ask` on each event and collects the suggested questions, skipping duplicates.
     fn collect_prompts(
         &self,
         ask: impl Fn(usize, &Act) -> Option<(String, String)>,

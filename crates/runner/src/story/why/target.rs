@@ -1,4 +1,5 @@
-//! Finds when a condition held, which event changed it, and what blocked it.
+//! Finds the intervals in which a condition held, the events that changed its value, and the events
+//! that kept it false.
 
 use crate::story::why::Explainer;
 use crate::story::why::subject::Subject;
@@ -43,7 +44,7 @@ pub(super) fn intervals(story: &Story<'_>) -> Vec<ConditionInterval> {
     changes.iter().enumerate().map(interval).collect()
 }
 
-/// Returns the event that started an interval.
+/// Returns the event that made the subject true or false at the start of `interval`.
 pub(super) fn triggering_event(
     explainer: &Explainer<'_>,
     subject: &Subject,
@@ -169,7 +170,7 @@ fn could_cause(story: &Story<'_>, condition: &Condition, holds: bool, event: &St
     }
 }
 
-/// Returns the events that kept a condition from holding before `until`.
+/// Returns the events that kept a condition false before `until`.
 pub(super) fn obstacles(explainer: &Explainer<'_>, subject: &Subject, until: Time) -> Vec<usize> {
     let Subject::Condition(condition) = subject else { return Vec::new() };
     let story = explainer.story;
@@ -234,7 +235,7 @@ pub(super) fn obstacles(explainer: &Explainer<'_>, subject: &Subject, until: Tim
     }
 }
 
-/// Returns similar conditions that did hold, as suggestions.
+/// Suggests similar conditions that were true at some point in the run.
 pub(super) fn similar(explainer: &Explainer<'_>, subject: &Subject) -> Vec<String> {
     let Subject::Condition(condition) = subject else { return Vec::new() };
     /// The maximum number of suggestions.

@@ -9,7 +9,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
 
 impl Candidacy<'_, '_> {
-    /// Explains an event in which the replica was ineligible for failover or lost its election.
+    /// Explains why the replica was ineligible for failover or lost its election in event `at`.
     pub(super) fn refused(&self, at: usize) -> Blocker {
         let story = self.explainer.story;
         let Act::Notice(_, Notice::ElectionExpired { epoch, votes, needed }) = story.turns[at].act
@@ -46,15 +46,15 @@ impl Candidacy<'_, '_> {
         Blocker::new(because, denials.into_iter().chain([at]).collect())
     }
 
-    /// Returns the masters with slots that are still running.
+    /// Returns the voting masters that are still running.
     fn voters_left(&self, view: &View) -> Vec<NodeNo> {
         let voters = view.node(self.replica).voters();
         let voters = voters.iter().filter_map(|&name| self.explainer.story.node(name));
         voters.filter(|&node| view.node(node).is_responsive()).collect()
     }
 
-    /// Explains that too few voting masters are running, and names any running masters that cannot
-    /// vote because they have no slots.
+    /// Explains that too few voting masters are running. Also lists any masters that are up but
+    /// have no slots, since they cannot vote.
     fn too_few_voters(&self, view: &View, left: usize, needed: u32) -> String {
         let me = view.node(self.replica);
         let idle = view.nodes().filter(|(_, node_view)| {

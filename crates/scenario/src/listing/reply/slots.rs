@@ -23,8 +23,8 @@ pub(super) fn read(reply: ReplyCursor<'_, '_>) -> Result<Vec<ListedEntry>, Entry
     if reply.text(0) != "from" {
         return ranges(reply);
     }
-    // In Go output, `ip` only appears as a metadata key. Keep it in that case, because `node` needs
-    // the key to parse the metadata.
+    // In Go output, `ip` is a metadata key rather than a field name. Keep it, because `node` needs
+    // it to parse the metadata.
     let has_addr = reply.values.iter().any(|value| value.text == "addr");
     let is_name =
         |value: &&ListedValue<'_>| NAMES.contains(&value.text) && !(has_addr && value.text == "ip");

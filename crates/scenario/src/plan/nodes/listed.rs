@@ -1,4 +1,4 @@
-//! Builds an existing cluster from the listing in `[cluster] nodes`.
+//! Builds the nodes of a plan from the listing in `[cluster] nodes`.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Rejects faults that are certain to fail, such as crashing a stopped node or healing an intact
-//! network.
+//! Rejects faults that cannot be applied, such as crashing a stopped node or healing a network that
+//! is not partitioned.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,8 +41,7 @@ impl Default for FaultsInForce {
 }
 
 impl ScriptCheck<'_> {
-    /// Assumes from now on that any fault may be active. This is used after a fault whose timing is
-    /// unknown.
+    /// Assumes that any fault may be active from now on. Called after a fault with unknown timing.
     pub(super) fn anything_may_be_broken(&mut self) {
         self.active_faults = FaultsInForce {
             cut: true,
@@ -122,7 +121,7 @@ impl ScriptCheck<'_> {
         }
     }
 
-    /// Reports a clock jump that is certain to leave the supported date range.
+    /// Reports a clock jump that would always put the clock outside the supported date range.
     fn clock_jumps(&mut self, node: NodeNo, by: i64, step: &PlannedStep) {
         let Some(jumps) = &mut self.active_faults.jumps else { return };
         let jumped = jumps.entry(node).or_default();
@@ -153,7 +152,7 @@ impl ScriptCheck<'_> {
         }
     }
 
-    /// Reports an error if the node is certain to be running.
+    /// Reports an error if the node is known to be running.
     fn must_not_run(&mut self, node: NodeNo, step: &PlannedStep, label: &str) {
         let since = match &self.status[node.index()] {
             KnownStatus::Running(since) => since.clone(),
@@ -167,7 +166,7 @@ impl ScriptCheck<'_> {
         self.errors.push(error.hint(format!("add `stop {name}` before this step")));
     }
 
-    /// Reports an error if the node is certain not to be running.
+    /// Reports an error if the node is known to be down.
     fn must_run(&mut self, node: NodeNo, step: &PlannedStep) {
         let (problem, by) = match &self.status[node.index()] {
             KnownStatus::NeverStarted => ("was never started", None),

@@ -103,7 +103,7 @@ pub(super) fn is_read_only(step: &PlannedStep) -> bool {
 /// Checks the number of input lines. `will_prompt` is true if the first prompt is certain to appear.
 ///
 /// # Errors
-/// Fails if an answer is missing or a line would never be read.
+/// Fails if a prompt has no answer, or if an input line would never be read.
 pub(super) fn check(
     cli: &RedisCli,
     step: &PlannedStep,
@@ -162,7 +162,8 @@ fn prompts(cli: &RedisCli) -> Prompts {
                         "this command prompts for {}",
                         crate::suggest::join_list(&questions, "and")
                     );
-                    // An invalid answer repeats the prompt, so the number of lines is unbounded.
+                    // redis-cli prompts again after an invalid answer, so it can read any number of
+                    // lines.
                     Prompts {
                         will_prompt: !has("--cluster-to") && !has("--cluster-from"),
                         max_lines: usize::MAX,

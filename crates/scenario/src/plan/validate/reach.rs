@@ -1,8 +1,8 @@
 //! Detects redis-cli steps that cannot connect, because no node has the address or the node was
 //! never started.
 //!
-//! The failure may be intentional. It is therefore accepted if the node was running earlier, if the
-//! node has moved to another address, or if a later step expects `Could not connect`.
+//! A connection failure may be intentional, so it is allowed if the node was running earlier, if
+//! the node has moved, or if a later step expects `Could not connect`.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -34,10 +34,10 @@ pub(super) struct KnownAddresses {
     nodes: BTreeMap<SocketAddr, NodeNo>,
     /// The current address of each moved node. `None` if the move is delayed or temporary.
     moved: BTreeMap<NodeNo, Option<SocketAddr>>,
-    /// Whether an earlier step may have moved a node that is only identified at run time.
+    /// True if an earlier step may have moved a node, but which node is not known until run time.
     unclear: bool,
-    /// The connection error of each redis-cli step, by source offset. `None` if the step can
-    /// connect in at least one `repeat` iteration.
+    /// The connection error for each redis-cli step, keyed by source offset. The value is `None` if
+    /// the step can connect in at least one `repeat` iteration.
     connection_errors: BTreeMap<usize, Option<Diagnostic>>,
 }
 
@@ -90,7 +90,7 @@ impl ScriptCheck<'_> {
         }
     }
 
-    /// Reports an error and returns false if another node is certain to be running at `to`.
+    /// Reports an error and returns false if another node is known to be running at `to`.
     fn must_be_free(&mut self, node: NodeNo, to: SocketAddr, step: &PlannedStep) -> bool {
         let is_certain = self.strict && step.after.is_none() && !self.places.unclear;
         let holder = self.places.nodes.get(&to).copied().filter(|&other| other != node);
@@ -166,8 +166,7 @@ impl ScriptCheck<'_> {
     }
 }
 
-/// Returns true if one of the steps before the next command expects a connection error in the
-/// output.
+/// Returns true if an `expect output` step checks for a connection error before the next command.
 fn is_expected(following: &[PlannedStep]) -> bool {
     let is_command = |step: &&PlannedStep| matches!(step.step, Step::Command(_));
     following.iter().take_while(|step| !is_command(step)).any(|step| match &step.step {

@@ -19,7 +19,7 @@ pub(super) struct Workloads<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum WorkloadState {
     NotStarted,
-    /// Running since the step at this span.
+    /// Running. Holds the span of the step or table that started the workload.
     Since(ByteSpan),
     Stopped,
 }
@@ -133,7 +133,8 @@ impl ScriptCheck<'_> {
     }
 }
 
-/// If a workload assertion is always true or always false, returns the reason.
+/// Explains why a workload assertion is always true or always false. Returns `None` if it can go
+/// either way.
 fn why_trivial(settings: &Settings, check: Question) -> Option<String> {
     if check.operand == Operand::Figure(check.figure) {
         return Some("the counter is compared with itself".to_owned());

@@ -1,4 +1,4 @@
-//! Writes conditions and assertions on replies.
+//! Formats conditions and reply assertions.
 
 use crate::condition::{
     COMPARISONS, Condition, Operand, PEER_STATUSES, PREDICATES, PeerStatus, STATES, fields,
@@ -17,7 +17,7 @@ pub(super) fn condition(condition: &Condition, roster: &Roster) -> String {
     }
 }
 
-/// Splits a condition into the node that it is about, if any, and its formatted predicate.
+/// Returns a condition's subject node, if any, and its formatted predicate.
 fn words(asked: &Condition, roster: &Roster) -> (Option<NodeNo>, String) {
     let of = |node: &NodeNo, asked: String| (Some(*node), asked);
     let whole = |asked: String| (None, asked);
@@ -99,7 +99,7 @@ fn subjects(each: &[(NodeNo, Condition)]) -> Vec<NodeNo> {
     nodes
 }
 
-/// Returns the predicate that a condition applies to each of several nodes.
+/// Formats the shared predicate of a multi-node condition.
 fn shared_predicate(each: &[(NodeNo, Condition)], roster: &Roster) -> String {
     fn unsigned(condition: &Condition) -> &Condition {
         if let Condition::Not(inner) = condition { inner } else { condition }

@@ -9,8 +9,8 @@ use sim_engine::world::interception::{Interception, MessageMatch};
 use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_store::time::Span;
 
-/// Formats a list of faults as one step. The parameters are taken from the first fault. If another
-/// fault has different parameters, the round-trip check will fail.
+/// Formats a list of faults as one step, using the parameters of the first fault. The round-trip
+/// check fails if the other faults have different parameters.
 pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, UnwritableStep> {
     let Some(first) = faults.first() else {
         let (line, why) = (String::new(), "it has no faults".to_owned());
@@ -32,8 +32,8 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unwrita
         }
     };
     Ok(match first {
-        // Process faults are written as `Step::Process`, and steps only express clock changes as
-        // relative jumps.
+        // Process faults are written as `Step::Process`. There is no step for setting the clock to
+        // an absolute value.
         Fault::Start(_)
         | Fault::Kill(_)
         | Fault::Crash(_)
@@ -80,8 +80,8 @@ fn messages(messages: MessageMatch) -> &'static str {
     }
 }
 
-/// Returns the network path that a fault applies to. Fails for a path to or from the clients,
-/// because the steps for these faults have no syntax for it.
+/// Returns the network path that a fault applies to. Fails for client paths, which these steps
+/// cannot express.
 fn fault_path(fault: &Fault) -> Result<(Site, Site), UnwritableStep> {
     let path = match *fault {
         Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => from.node().zip(to.node()),

@@ -1,8 +1,8 @@
 //! The step writer, which converts a [`Step`] back to a line of a script.
 //!
-//! The submodules format steps without validating them. Each line is then parsed again, and
-//! [`UnwritableStep`] is returned unless the result equals the original step. A line that the writer
-//! returns therefore always round-trips.
+//! The submodules format steps without validating them. The writer then parses each line back and
+//! returns [`UnwritableStep`] if the result differs from the original step. This guarantees that
+//! the output round-trips.
 
 mod assertion;
 mod fault;
@@ -33,7 +33,7 @@ use sim_store::time::{Span, Time, Wall};
 /// The error for a step or fault that cannot be written in a scenario file.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum UnwritableStep {
-    /// No step can express this fault. An example is a delay between a client and a node.
+    /// The fault has no step syntax, such as a delay between a client and a node.
     #[error("no step can express this fault: {0:?}")]
     NoStep(Fault),
     #[error("this fault is scheduled before the script starts: {0:?}")]
@@ -65,15 +65,14 @@ impl TimedStep {
     /// Fails if the step cannot be written.
     pub fn line(&self, roster: &Roster) -> Result<String, UnwritableStep> {
         let line = lines(None, self.after, self.lasts, &self.step, roster)?.swap_remove(0);
-        // Undo the writer's escaping of braces, so that placeholders are still expanded.
+        // Unescape the braces so that placeholders still work.
         let is_command = matches!(self.step, Step::Command(_));
         Ok(if is_command { template::expand(&line, |_| None).text } else { line })
     }
 }
 
 impl Step {
-    /// If the step is a partition with a single group, adds a second group with all remaining
-    /// nodes, as the parser does for `| rest`.
+    /// Adds the implicit `| rest` group to a partition that has only one group.
     pub(crate) fn with_rest(mut self, roster: &Roster) -> Step {
         let groups = match &mut self {
             Step::Pattern(Pattern::Flap { groups, .. }) => groups,
@@ -130,7 +129,7 @@ impl Entry {
         let Some((last, before)) = groups.split_last() else { return Ok(line) };
         let before: BTreeSet<NodeNo> = before.iter().flatten().copied().collect();
         let is_rest = roster.all().filter(|node| !before.contains(node)).eq(last.iter().copied());
-        // Groups are disjoint, so this text cannot match the start of another group.
+        // Groups are disjoint, so this string can only match the last group.
         let named = format!("| {}", names(last, roster));
         Ok(if is_rest && last.len() > 1 { line.replacen(&named, "| rest", 1) } else { line })
     }
@@ -268,8 +267,8 @@ fn words(step: &Step, roster: &Roster) -> Result<String, UnwritableStep> {
     })
 }
 
-/// Returns a node's name. A node that is not in the roster gets an invalid name, so that the parser
-/// rejects the line.
+/// Returns a node's name. Unknown nodes get a deliberately invalid name, so that the parser rejects
+/// the line.
 fn name(node: NodeNo, roster: &Roster) -> String {
     match node.index() < roster.len() {
         true => roster.name(node),

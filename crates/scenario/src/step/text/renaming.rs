@@ -1,7 +1,6 @@
 //! Renames the nodes in redis-cli arguments and input.
 //!
-//! Nodes are recognised by their position in the command, because slots, keys and times can have
-//! the same value as a port.
+//! Node arguments are identified by position, because a slot, key or time can look like a port.
 
 use std::net::SocketAddr;
 
@@ -16,7 +15,7 @@ use sim_engine::network::NodeNo;
 const WITH_ADDRESS: [&[&str]; 4] =
     [&["cluster", "meet"], &["migrate"], &["replicaof"], &["slaveof"]];
 
-/// Maps the nodes of one cluster to those of another.
+/// A mapping from old nodes to new nodes.
 #[derive(Clone, Copy)]
 pub struct Renaming<'a> {
     /// The original nodes.
@@ -65,8 +64,8 @@ impl Renaming<'_> {
         self.braces(&words.join(" "))
     }
 
-    /// Renames the nodes in a client command. The command is unchanged if it refers to a removed
-    /// node.
+    /// Renames the nodes in a client command. Returns the command unchanged if it refers to a
+    /// removed node.
     pub fn words(&self, words: &[String]) -> Vec<String> {
         let mut renamed = words.to_vec();
         self.command(&mut renamed).map_or_else(|| words.to_vec(), |()| renamed)
@@ -108,7 +107,7 @@ impl Renaming<'_> {
         renamed.iter().map(|word| self.braces(word)).collect()
     }
 
-    /// Renames the address in a command such as CLUSTER MEET or MIGRATE.
+    /// Rewrites the address argument of a command such as CLUSTER MEET or MIGRATE.
     fn command(&self, words: &mut [String]) -> Option<()> {
         let is_one = |name: &&&[&str]| {
             words.len() >= name.len() + 2
@@ -121,7 +120,8 @@ impl Renaming<'_> {
         Some(())
     }
 
-    /// Renames a host and port. The hostname is preserved if the node's IP address does not change.
+    /// Maps a host and port to the node's new address. The hostname is preserved if the IP address
+    /// is unchanged.
     fn endpoint(&self, host: &str, port: &str) -> Option<(String, String)> {
         let home = DEFAULT_IP.to_string();
         let known = if matches!(host, "" | "localhost") { &home } else { host };
@@ -156,8 +156,8 @@ impl Renaming<'_> {
 mod tests {
     use super::*;
 
-    /// Renames the nodes in `line` after removing 7001 from a cluster of six local nodes and one
-    /// named host.
+    /// Removes node 7001 from a test cluster and renames the nodes in `line` to match. The cluster
+    /// has six local nodes and one named host.
     fn renamed(line: &str) -> Option<String> {
         let of = |ports: std::ops::Range<u16>| {
             let mut roster = Roster::default();

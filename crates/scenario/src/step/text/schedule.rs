@@ -46,8 +46,8 @@ fn step(fault: &Fault) -> Step {
     }])
 }
 
-/// Sorts paths so that sources with the same destinations are adjacent, which shortens the line.
-/// The order does not matter, since all paths are cut or healed at once.
+/// Groups sources that have the same destinations, to shorten the line. Reordering is safe because
+/// all paths are cut or healed at once.
 fn grouped(paths: &[(Site, Site)]) -> Vec<(Site, Site)> {
     let mut leads_to: BTreeMap<Site, Vec<Site>> = BTreeMap::new();
     for &(from, to) in paths {

@@ -40,8 +40,8 @@ fn path(path: &str) -> String {
 /// Formats a redis-cli step from its original command line, including any pipes.
 fn redis_cli(cli: &RedisCli, roster: &Roster) -> String {
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    // A range such as `{0..99}` is left unescaped so that it is expanded again, unless it appears
-    // literally in an argument.
+    // Leave ranges such as `{0..99}` unescaped so that the parser expands them. If an argument
+    // still contains the range, it was meant literally and must be escaped.
     let is_range = |inner: &str| {
         let pair = format!("{{{inner}}}");
         inner.contains("..")

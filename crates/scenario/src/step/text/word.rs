@@ -56,16 +56,16 @@ pub(super) fn comment(text: &str) -> String {
     format!("# {}", doubled(text, |_, _| true)).trim_end().to_owned()
 }
 
-/// Escapes braces that could be parsed as a placeholder or a range. `stays` is called with the
-/// offset and contents of each pair of braces, and returns true to leave that pair unescaped.
+/// Escapes braces that could be parsed as a placeholder or a range. A pair of braces is left
+/// unescaped if `stays` returns true for its offset and contents.
 pub(super) fn with_braces(text: &str, stays: impl Fn(usize, &str) -> bool) -> String {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
     let can_be_name = |inner: &str| !inner.is_empty() && inner.chars().all(is_name);
     doubled(text, |at, inner| can_be_name(inner) && !stays(at, inner))
 }
 
-/// Doubles each pair of braces for which `needs_escape` returns true. Braces that are already
-/// nested always get an extra pair, because the parser removes one pair.
+/// Escapes a pair of braces by doubling it if `needs_escape` returns true. Nested braces always get
+/// an extra pair, because the parser strips one.
 fn doubled(text: &str, needs_escape: impl Fn(usize, &str) -> bool) -> String {
     let mut written = String::with_capacity(text.len());
     let mut rest = text;

@@ -52,7 +52,7 @@ fn position_of(set: Option<&SortedSet>, member: &[u8]) -> Option<GeoPoint> {
     set?.score(member).map(GeoPoint::of_score)
 }
 
-/// Formats a longitude and latitude the way `release` does.
+/// Formats a longitude and latitude as the given release would.
 fn coordinates(point: GeoPoint, release: Release) -> Reply {
     let has_short = PRINTS_SHORTEST_COORDINATES.is_in(release);
     let shown = |number: f64| match has_short {

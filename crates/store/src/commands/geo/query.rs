@@ -32,7 +32,7 @@ pub(super) struct GeoQuery<'a> {
     /// does not exist.
     pub(super) from: Option<GeoPoint>,
     has_from: bool,
-    /// The search area, measured in metres, and the number of metres in the requested unit.
+    /// The search area in metres, and the conversion factor from the requested unit to metres.
     pub(super) shape: Option<(GeoShape, f64)>,
     pub(super) with_distance: bool,
     pub(super) with_hash: bool,

@@ -34,7 +34,7 @@ fn find(set: &SortedSet, from: GeoPoint, shape: GeoShape, limit: usize) -> Vec<G
     near.take(limit).collect()
 }
 
-/// Returns the number of matches after which the search can stop. Only ANY allows stopping early.
+/// Returns the maximum number of matches to collect. The search only stops early with ANY.
 fn limit(query: &GeoQuery<'_>) -> usize {
     query.count.filter(|_| query.any).unwrap_or(usize::MAX)
 }

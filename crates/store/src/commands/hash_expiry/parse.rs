@@ -64,8 +64,8 @@ fn deadline(db: &Db<'_>, unit: TimeUnit, word: &[u8]) -> Parsed<Millis> {
     at.ok_or_else(wrong)
 }
 
-/// Parses `FIELDS count field …` after the key. `wrong` is the error that Valkey returns if the
-/// count does not match the number of fields.
+/// Parses `FIELDS count field …` after the key. On Valkey, a count mismatch returns the error
+/// `wrong`.
 pub(super) fn fields<'a>(db: &Db<'a>, wrong: CommandError) -> Parsed<ArgSlice<'a>> {
     match VALKEY_SYNTAX.is_in(db.release) {
         true if !db.is(2, "fields") => Err(CommandError::SYNTAX),
@@ -74,7 +74,8 @@ pub(super) fn fields<'a>(db: &Db<'a>, wrong: CommandError) -> Parsed<ArgSlice<'a
     }
 }
 
-/// Parses a count followed by exactly that many fields. Each field consists of `each` arguments.
+/// Parses a count followed by exactly that many fields. `each` is the number of arguments per
+/// field.
 fn counted(words: &[Vec<u8>], each: usize, wrong: CommandError) -> Parsed<&[Vec<u8>]> {
     let Some((count, fields)) = words.split_first() else { return Err(wrong) };
     let count = usize::try_from(integer(count)?).ok().and_then(|count| count.checked_mul(each));
@@ -101,8 +102,8 @@ fn around_fields<'a>(db: &Db<'a>, first: usize) -> Parsed<(ArgSlice<'a>, ArgSlic
 
 /// Parses options and the FIELDS block in any order.
 ///
-/// `option` is called with the remaining arguments and returns the number of arguments it consumed.
-/// Each field consists of `each` arguments. `wrong` is the error to return if the count is invalid.
+/// `option` parses one option and returns the number of arguments consumed. `each` is the number of
+/// arguments per field. `wrong` is the error for an invalid count.
 fn parse_any_order<'a>(
     words: ArgSlice<'a>,
     each: usize,

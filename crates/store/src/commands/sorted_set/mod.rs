@@ -29,7 +29,7 @@ pub(super) fn store(db: &mut Db<'_>, target: Key<'_>, set: SortedSet) -> Command
     db.store(target, set.len(), Value::SortedSet(set))
 }
 
-/// Formats a score the way `release` does.
+/// Formats a score as the given release would.
 pub(super) fn format_score(number: f64, release: Release) -> String {
     match PRINTS_SHORTEST_SCORES.is_in(release) {
         true => float::shortest(number),
@@ -47,8 +47,8 @@ fn scored(it: &ScoredMember, release: Release) -> Vec<Reply> {
     vec![Reply::bulk(&it.member), Reply::Double(format_score(it.score, release))]
 }
 
-/// Builds a reply that lists `members`. If `scores_for` is set, the reply also includes the scores,
-/// formatted for that release.
+/// Builds a reply from `members`. If `scores_for` is set, includes the scores in that release's
+/// format.
 fn listed<'s>(
     members: impl Iterator<Item = &'s ScoredMember>,
     scores_for: Option<Release>,

@@ -54,7 +54,8 @@ impl ScoreEnd {
     }
 }
 
-/// Builds the reply to BZPOPMIN or BZPOPMAX, or to ZMPOP and BZMPOP if `in_pairs` is set.
+/// Builds the reply for BZPOPMIN and BZPOPMAX. If `in_pairs` is set, uses the nested format of
+/// ZMPOP and BZMPOP instead.
 fn popped(key: &[u8], popped: &[ScoredMember], in_pairs: bool, release: Release) -> Reply {
     let members = popped.iter().map(|it| scored(it, release));
     let key = Reply::bulk(key);

@@ -84,8 +84,8 @@ struct RangeArgs<'a> {
 }
 
 impl RangeArgs<'_> {
-    /// Parses the arguments, starting with the range bounds. Rejects options that are already
-    /// implied by the command name, as given by `named`.
+    /// Parses the arguments, starting with the range bounds. `named` holds the options implied by
+    /// the command name, which cannot also be given explicitly.
     fn parse<'a>(
         db: &Db<'a>,
         first: usize,

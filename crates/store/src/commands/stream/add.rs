@@ -30,7 +30,7 @@ struct Trimming {
 enum NewId {
     /// A fully generated ID (`*`).
     Next,
-    /// A given timestamp with a generated sequence number (`5-*`), since Redis 7.0.
+    /// An explicit timestamp with an auto-generated sequence number (`5-*`). Requires Redis 7.0.
     NextOf(u64),
     Given(StreamId),
 }

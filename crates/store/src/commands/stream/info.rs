@@ -104,8 +104,8 @@ fn of_stream(stream: &Stream, release: Release) -> Reply {
     Reply::map(fields)
 }
 
-/// Computes `radix-tree-nodes`. The tree has one node for each position at which the IDs diverge,
-/// and one node for each compressed run of bytes between such positions.
+/// Computes `radix-tree-nodes`. The tree has a node wherever the IDs diverge, plus a compressed
+/// node for each run of bytes in between.
 fn tree_nodes(stream: &Stream, release: Release) -> usize {
     fn below(ids: &[[u8; 16]], from: usize) -> usize {
         let (Some(first), Some(last)) = (ids.first(), ids.last()) else { return 1 };

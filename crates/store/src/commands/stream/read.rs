@@ -127,7 +127,7 @@ fn unbalanced(db: &Db<'_>) -> CommandError {
     ))
 }
 
-/// Parses the ID after which to start reading. `>` is represented as `StreamId::MAX`.
+/// Parses the exclusive start ID. `>` is represented as `StreamId::MAX`.
 fn start(
     db: &mut Db<'_>,
     key: &[u8],
@@ -216,7 +216,7 @@ fn of_key(key: &[u8], items: Vec<Reply>) -> [Reply; 2] {
     [Reply::bulk(key), Reply::Array(items)]
 }
 
-/// Reserves memory for the new entries that an XREADGROUP delivers.
+/// Reserves memory for the new entries that XREADGROUP will deliver.
 fn reserve_deliveries(db: &mut Db<'_>, reading: &StreamReadRequest) -> Result<(), CommandError> {
     let Some(reader) = reading.group.as_deref() else { return Ok(()) };
     for (key, _) in reading.keys.iter().zip(&reading.after).filter(|(_, id)| **id == StreamId::MAX)

@@ -46,7 +46,7 @@ impl Keyspace {
             Journal { entries: Some(BTreeMap::new()), touched: false, flushes: self.flushes };
     }
 
-    /// Stops journalling and discards the entries.
+    /// Disables the journal and discards its entries.
     pub fn end_journal(&mut self) {
         self.journal = Journal::default();
     }

@@ -61,17 +61,15 @@ pub struct Keyspace {
     field_deadlines: BTreeSet<(Millis, Vec<u8>)>,
     /// The sum of all key deadlines, for computing the average TTL.
     deadline_sum: i128,
-    /// If this keyspace is a snapshot, the time at which it was saved, in Unix seconds.
+    /// The snapshot's save time, in Unix seconds.
     pub saved_at: Option<i64>,
-    /// If this keyspace is a snapshot, the replication ID and offset at which it was taken, if
-    /// known.
+    /// The snapshot's replication ID and offset, if known.
     pub position: Option<Position>,
-    /// If this keyspace is a snapshot, the replication ID at the time it was taken. Unlike
-    /// [`Keyspace::position`], this field is always recorded. Real RDB files do not contain it, so
-    /// only observers may use it.
+    /// The replication ID at the time of the snapshot. Unlike [`Keyspace::position`], this is
+    /// recorded for every snapshot. Real RDB files do not contain it, so only observers may use it.
     pub copied_in: Option<ReplicationId>,
-    /// The number of times the keyspace has been flushed. Only observers use this counter, because
-    /// a flush does not change the replication ID.
+    /// The number of times the keyspace has been flushed. Observers need this to detect a flush,
+    /// which does not change the replication ID. Nodes never read it.
     pub flushes: u32,
     /// The undo log of changes since the last AOF fsync.
     journal: Journal,
@@ -197,8 +195,8 @@ impl Keyspace {
         keys
     }
 
-    /// Returns the keyspace that would result from replaying the commands that produced this
-    /// snapshot. String encodings are preserved.
+    /// Returns the keyspace as if it had been rebuilt by replaying commands, which preserves string
+    /// encodings.
     #[must_use]
     pub fn replayed(&self) -> Keyspace {
         Keyspace { saved_at: None, position: None, ..self.clone() }

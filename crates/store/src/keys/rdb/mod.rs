@@ -1,7 +1,7 @@
 //! RDB version 9 serialisation, for DUMP, RESTORE and whole files.
 //!
-//! The output matches Redis 6.2 with `rdbcompression no`, and the reader also accepts compressed
-//! input. Only the modelled types can be read.
+//! The output matches Redis 6.2 with `rdbcompression no`. The reader also accepts compressed input,
+//! but only supports the modelled types.
 
 mod file;
 mod intset;

@@ -55,8 +55,8 @@ fn list(elements: Vec<Vec<u8>>) -> Option<Value> {
     (!elements.is_empty()).then(|| Value::List(elements.into()))
 }
 
-/// Builds a set. The intset encoding is used if the members allow it, regardless of the encoding in
-/// the payload.
+/// Builds a set. Uses the intset encoding whenever possible, regardless of the encoding in the
+/// payload.
 fn set(members: Vec<Vec<u8>>) -> Option<Value> {
     let count = members.len();
     let mut set = Set::default();
@@ -66,8 +66,8 @@ fn set(members: Vec<Vec<u8>>) -> Option<Value> {
     (count > 0 && set.len() == count).then_some(Value::Set(set))
 }
 
-/// Builds a sorted set. The ziplist encoding is used if the members allow it, regardless of the
-/// encoding in the payload.
+/// Builds a sorted set. Uses the ziplist encoding whenever possible, regardless of the encoding in
+/// the payload.
 fn sorted_set(members: Vec<(Vec<u8>, f64)>) -> Option<Value> {
     let mut set = SortedSet::default();
     let are_good = members
@@ -93,8 +93,8 @@ fn hash_with_deadlines(reader: &mut RdbReader<'_>) -> Option<Value> {
     (!hash.fields.is_empty()).then_some(Value::Hash(hash))
 }
 
-/// Builds a hash. The ziplist encoding is used if the fields allow it, regardless of the encoding
-/// in the payload.
+/// Builds a hash. Uses the ziplist encoding whenever possible, regardless of the encoding in the
+/// payload.
 fn hash(words: &[Vec<u8>]) -> Option<Value> {
     let mut hash = Hash::default();
     for pair in words.chunks(2) {
@@ -196,8 +196,8 @@ impl<'a> RdbReader<'a> {
             Length::Special(3) => {
                 let (packed, length) = (self.plain_length()?, self.plain_length()?);
                 let packed = self.take(packed)?;
-                // LZF cannot expand data by this much, so report a corrupt payload instead of an
-                // exceeded memory budget.
+                // Check the maximum LZF ratio first, so that an impossible length is reported as
+                // corruption and not as running out of memory.
                 (length <= packed.len().saturating_mul(lzf::RATIO_MAX)).then_some(())?;
                 self.allocate(length as u64)?;
                 return lzf::unpack(packed, length);
@@ -222,7 +222,7 @@ impl<'a> RdbReader<'a> {
         }
     }
 
-    /// Reads a count, followed by that many groups of `group` strings.
+    /// Reads a count `n`, then `n * group` strings.
     fn strings(&mut self, group: usize) -> Option<Vec<Vec<u8>>> {
         let count = self.plain_length()?.checked_mul(group)?;
         (0..count).map(|_| self.string()).collect()

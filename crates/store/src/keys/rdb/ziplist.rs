@@ -30,7 +30,7 @@ pub(super) fn write<'a>(entries: impl IntoIterator<Item = &'a Vec<u8>>) -> Vec<u
     let size = out.len() as u32;
     out[0..4].copy_from_slice(&size.to_le_bytes());
     out[4..8].copy_from_slice(&(tail as u32).to_le_bytes());
-    // `u16::MAX` tells readers to count the entries by traversal.
+    // A count of `u16::MAX` means that readers must traverse the list to get its length.
     let count = u16::try_from(count).unwrap_or(u16::MAX);
     out[8..10].copy_from_slice(&count.to_le_bytes());
     out

@@ -36,7 +36,7 @@ enum JsonToken {
 type SpannedToken = (usize, JsonToken);
 
 impl JsonToken {
-    /// Returns the token's name in `cjson` error messages.
+    /// Returns the name that `cjson` error messages use for this token.
     fn name(&self) -> &'static str {
         match self {
             JsonToken::Punct(b'{') => "T_OBJ_BEGIN",

@@ -44,7 +44,7 @@ impl JsonEncoder<'_> {
         if !number.is_finite() && !self.settings.encodes_nan {
             return Err(self.refuse("number", "must not be NaN or Inf"));
         }
-        // The real library rejects a higher precision.
+        // Cap the precision, since the real library rejects larger values.
         let precision = usize::try_from(self.settings.precision).unwrap_or(14).min(17);
         self.budget.spend(VALUE_COST)?;
         self.out.extend(general(number, precision).bytes());
@@ -127,8 +127,8 @@ impl JsonEncoder<'_> {
         Ok(())
     }
 
-    /// Returns the table's length if it should be encoded as an array, which requires positive
-    /// integer keys.
+    /// Returns the array length if the table should be encoded as an array. All keys must be
+    /// positive integers.
     fn length(&self, table: &Table) -> Result<Option<i64>> {
         let (mut last, mut count) = (0, 0_i64);
         for field in table.pairs::<Value, Value>() {

@@ -16,7 +16,7 @@ impl RivalPicker {
         RivalPicker { rng: seed.small_stream(Purpose::Plan, 2, 0), percent }
     }
 
-    /// With the configured probability, picks one of the original replicas outside `shard`.
+    /// Picks one of the original replicas outside `shard`, with the configured probability.
     pub(super) fn pick(&mut self, nodes: &CaseNodes, shard: u32) -> Option<u32> {
         let mut replicas = nodes.members();
         replicas.retain(|&node| {

@@ -10,7 +10,7 @@ use sim_store::time::Span;
 const STARTED: Span = Span::millis(100);
 /// The time allowed for `add-node` to finish and for all nodes to learn about the new node.
 const JOINED: Span = Span::secs(2);
-/// The time allowed for `del-node`, which sends several requests to every node.
+/// The timeout for `del-node`, which sends several requests to every node.
 const FORGOTTEN: Span = Span::secs(4);
 
 impl ScheduleBuilder<'_> {

@@ -62,7 +62,7 @@ pub struct BaseScenario {
     timeout: Span,
 }
 
-/// The reason why a scenario cannot be used as the base for fuzzing.
+/// Why a scenario cannot be used as the base for fuzzing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidBaseScenario {
     #[error(
@@ -195,8 +195,8 @@ pub(super) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     steps.sort_by_key(|step| step.after);
     let quiet_period = profile.rest.max(base.timeout.times(8));
     let mut file = base.file;
-    // The run also spends some time outside the script. That time is shorter than the final quiet
-    // period, so reserving the quiet period twice is enough.
+    // Reserve a second quiet period to cover the time that the run spends outside the script, which
+    // is always shorter.
     raise_time_limit(&mut file, end + quiet_period.times(2));
     file.title = Some(Located::new(format!("Plan {}", seed.0)));
     file.seed = Some(Located::new(seed.0));

@@ -26,8 +26,7 @@ pub(super) enum MoveCommand {
     Export,
 }
 
-/// The migration states in which a crash can be injected, first for the target and then for the
-/// source.
+/// The migration states in which a crash can be injected, as `[target, source]`.
 type States = [&'static [&'static str]; 2];
 
 impl MoveCommand {

@@ -22,8 +22,8 @@ pub(super) struct CaseNodes {
     pub(super) replicas: u32,
     /// The ports used by the scenario's `[[node]]` tables.
     taken: Vec<u32>,
-    /// The number of nodes in the scenario that are not part of the cluster. In the roster, added
-    /// nodes come after these nodes.
+    /// The number of scenario nodes that are not cluster members. They precede the added nodes in
+    /// the roster.
     outsiders: u32,
     added: Vec<AddedNode>,
     removed: Vec<u32>,

@@ -7,7 +7,7 @@ use sim_scenario::step::ProcessAction;
 use sim_store::rules::{Since, Version};
 use sim_store::time::Span;
 
-/// A cluster-wide upgrade, given by the version names used in scenarios.
+/// A cluster-wide upgrade from one version to another, using the version names from scenarios.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Upgrade {
     pub(super) from: &'static str,
@@ -18,8 +18,8 @@ pub(super) struct Upgrade {
 const FILES_DIVERGE_FROM_VALKEY: Since = Since::redis(7, 4);
 
 impl Upgrade {
-    /// Returns the possible upgrades from `version`. If `version` is the newest version, returns
-    /// the upgrades to it instead.
+    /// Returns the possible upgrades from `version`. For the newest version, returns the upgrades
+    /// from older versions instead.
     pub(super) fn of(version: &str) -> Vec<Upgrade> {
         let names = Version::ALL.map(|(name, _)| name);
         let all = names.into_iter().flat_map(|from| names.map(|to| Upgrade { from, to }));
@@ -42,8 +42,8 @@ impl Upgrade {
 }
 
 impl ScheduleBuilder<'_> {
-    /// Restarts all nodes, either starting with the replicas or in random order. If the replicas go
-    /// first, each master may also be failed over before it is restarted.
+    /// Restarts all nodes, either replicas first or in random order. When replicas go first, each
+    /// master may also be failed over before its restart.
     pub(super) fn rolling_restart(&mut self) {
         if self.in_maintenance() {
             return;

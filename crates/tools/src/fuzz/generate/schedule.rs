@@ -29,8 +29,7 @@ const TYPES: [MessageType; 8] = [Ping, Pong, Pong, Fail, AuthRequest, AuthAck, U
 /// The delay between consecutive actions of one fault.
 pub(super) const ACTION_GAP: Span = Span::millis(20);
 
-/// The time it takes for the whole cluster to learn about a new node or a role change through
-/// gossip.
+/// How long gossip takes to spread a new node or a role change to the whole cluster.
 const GOSSIP_TIME: Span = Span::secs(4);
 
 /// Returns the number of requests that `redis-cli` sends before a reshard opens its first slot: one
@@ -47,7 +46,7 @@ pub(super) struct ScheduleBuilder<'a> {
     pub(super) steps: Vec<TimedStep>,
     /// The start time of the most recent fault.
     now: Span,
-    /// The time at which all faults so far have ended.
+    /// The latest end time of the faults scheduled so far.
     pub(super) end: Span,
     /// The shard targeted by the most recent fault.
     pub(super) shard: u32,
@@ -56,7 +55,7 @@ pub(super) struct ScheduleBuilder<'a> {
     dead_max: u32,
     /// The end of the current maintenance operation (adding, removing or restarting nodes).
     maintained_until: Span,
-    /// The upgrades that are possible for this cluster.
+    /// The possible upgrades for this cluster.
     pub(super) upgrades: Vec<Upgrade>,
     /// The selected upgrade. A test case has at most one.
     pub(super) upgrade: Option<Upgrade>,
@@ -95,7 +94,7 @@ impl ScheduleBuilder<'_> {
         }
     }
 
-    /// Appends a fault of a kind picked at random from `kinds`.
+    /// Appends a fault whose kind is picked at random from `kinds`.
     pub(super) fn add(&mut self, kinds: &[FaultKind]) {
         let follows = !self.steps.is_empty() && self.rng.below(2) == 0;
         let pause = if follows { Span::secs(1) } else { self.timeout.times(2) };
@@ -127,7 +126,7 @@ impl ScheduleBuilder<'_> {
         nodes.get(index).copied().unwrap_or(self.shard)
     }
 
-    /// Picks a node in the current shard other than its original master, if there is one.
+    /// Picks a node in the current shard, avoiding the original master if possible.
     pub(super) fn replica(&mut self) -> u32 {
         let nodes = self.nodes.shard(self.shard);
         let index = 1 + pick(self.rng, nodes.len().saturating_sub(1).max(1));
@@ -149,7 +148,7 @@ impl ScheduleBuilder<'_> {
         (self.shard + 1 + self.rng.below((self.nodes.masters - 1).max(1))) % self.nodes.masters
     }
 
-    /// Picks a random proper subset of the nodes that contains `with`.
+    /// Picks a random proper subset of the nodes. The subset always contains `with`.
     fn subset(&mut self, with: u32) -> Vec<u32> {
         let all = self.nodes.members();
         let count = all.len();
@@ -168,7 +167,7 @@ impl ScheduleBuilder<'_> {
         self.steps.push(TimedStep { after: Some(at), ..step.into() });
     }
 
-    /// Emits a fault that is undone after some time.
+    /// Emits a temporary fault that ends after `lasts`.
     pub(super) fn emit_for(&mut self, lasts: Span, fault: impl Into<Step>) {
         self.emit(fault.into().lasting(lasts));
     }
@@ -186,7 +185,7 @@ impl ScheduleBuilder<'_> {
         self.command(node, argv!["cluster", "meet", DEFAULT_IP, self.nodes.port(other)])
     }
 
-    /// Extends the schedule so that it lasts at least `time` beyond the current fault's start.
+    /// Extends the schedule to at least `time` after the start of the current fault.
     pub(super) fn extend_by(&mut self, time: Span) {
         self.end = self.end.max(self.now + time);
     }
@@ -196,8 +195,8 @@ impl ScheduleBuilder<'_> {
         self.now < self.maintained_until
     }
 
-    /// Starts a maintenance operation. No other operation can start until the result has spread
-    /// through gossip.
+    /// Starts a maintenance operation. The next one cannot start until gossip has propagated the
+    /// change.
     pub(super) fn start_maintenance(&mut self, time: Span) {
         self.maintained_until = self.now + time + GOSSIP_TIME;
         self.extend_by(time);
@@ -443,8 +442,8 @@ impl ScheduleBuilder<'_> {
     /// `--cluster fix` is run afterwards.
     fn abort_reshard(&mut self) {
         let (to, slots) = (self.other_master(), 1 + self.rng.below(3));
-        // Each slot takes two SETSLOT requests to open it, one GETKEYSINSLOT, and one SETSLOT NODE
-        // per master.
+        // Moving a slot takes two SETSLOT requests to open it, one GETKEYSINSLOT, and one SETSLOT
+        // NODE per master.
         let moving = slots * (3 + self.nodes.masters);
         let answered =
             requests_before_a_move(self.nodes.members().len() as u32) + self.rng.below(moving);

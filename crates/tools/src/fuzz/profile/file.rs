@@ -25,7 +25,7 @@ const STEPS_MAX: u64 = 100;
 const CLIENTS_MAX: u64 = 100;
 const WEIGHT_MAX: u64 = 1_000;
 const DEAD_MAX: u64 = 100;
-/// The longest allowed quiet period. No recovery takes this long.
+/// The maximum quiet period, which is far longer than any recovery.
 const REST_MAX: Span = Span::secs(3_600);
 
 /// A fuzzing profile. Each key overrides the corresponding value of the base profile.
@@ -50,7 +50,7 @@ struct ProfileFile {
     rest: Option<Located<String>>,
     /// The maximum number of nodes to kill permanently.
     dead_for_good: Option<Located<u32>>,
-    /// The percentage of manual failovers that coincide with one in another shard.
+    /// The percentage of manual failovers that run at the same time as a failover in another shard.
     failovers_together: Option<Located<u32>>,
     /// The version of all nodes, such as `valkey-9.1`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -120,7 +120,7 @@ pub(super) fn write(profile: &Profile) -> String {
     toml::to_string(&file).unwrap_or_default()
 }
 
-/// Parses a duration that must be between 1 ms (the resolution of Redis timers) and `longest`.
+/// Parses a duration between 1 ms and `longest`. Redis timers have millisecond resolution.
 fn up_to(longest: Span, text: &str) -> Result<Span, InvalidValue> {
     let span = units::duration(text)?;
     match (Span::millis(1)..=longest).contains(&span) {
@@ -132,9 +132,9 @@ fn up_to(longest: Span, text: &str) -> Result<Span, InvalidValue> {
     }
 }
 
-/// Returns true if the file looks like it was written by `sim fuzz --out`. If such a file omits a
-/// feature, the feature was added after the file was written. It must stay disabled so that the
-/// same seeds still generate the same test cases.
+/// Returns true if the file appears to have been written by `sim fuzz --out`. Any feature missing
+/// from such a file was added later, and must stay disabled so that the same seeds still generate
+/// the same test cases.
 fn is_generated(file: &ProfileFile) -> bool {
     let has_weight =
         |kind: FaultKind| file.weights.0.iter().any(|weight| weight.name.value == kind.name());

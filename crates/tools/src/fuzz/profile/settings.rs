@@ -28,8 +28,8 @@ impl VariedSetting {
     }
 }
 
-/// The directives that are set by the generator and cannot be randomised. Each comes with a hint
-/// for the error message.
+/// Directives that the generator sets itself, so they cannot be randomised. Each has a hint for the
+/// error message.
 const SET_ELSEWHERE: [(&str, &str); 3] = [
     ("cluster-node-timeout", "use the `node-timeouts` key instead"),
     ("cluster-enabled", "test cases always run in cluster mode"),

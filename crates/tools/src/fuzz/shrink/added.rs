@@ -9,8 +9,8 @@ use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_scenario::step::{Entry, Step};
 
-/// Returns candidates that each make one simplification: removing an added node and its steps,
-/// compacting the ports of the added nodes, or upgrading one fewer node.
+/// Returns candidates that each make one change: remove an added node and its steps, compact the
+/// added nodes' ports, or drop one node from an upgrade.
 pub(super) fn fewer(plan: &ParsedCase) -> Vec<ParsedCase> {
     let nodes = ExtraNodes::of(&plan.settings);
     let without = nodes.indices.iter().enumerate().filter_map(|(number, &index)| {
@@ -64,7 +64,7 @@ impl ExtraNodes {
     }
 }
 
-/// Returns the candidates that leave one node out of an `upgrade` step.
+/// Returns candidates that each drop one node from an `upgrade` step.
 fn fewer_upgraded(plan: &ParsedCase) -> Vec<ParsedCase> {
     let mut all = Vec::new();
     for (at, step) in plan.steps.iter().enumerate() {

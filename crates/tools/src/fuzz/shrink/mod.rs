@@ -92,10 +92,10 @@ fn has_changed_rules(file: &ScenarioFile) -> bool {
 #[derive(Clone, Copy)]
 struct ShrinkGoal<'a> {
     target: &'a Signature,
-    /// The time at which to stop running a candidate. `None` if the violation is a missed deadline
-    /// and is not tied to an event.
+    /// When to stop running a candidate. `None` if the violation is a missed deadline rather than a
+    /// specific event.
     until: Option<Time>,
-    /// Whether candidates must pass when their rule overrides are removed.
+    /// If true, a candidate is only accepted if the violation depends on its rule overrides.
     needs_changed_rules: bool,
     /// Caches whether each candidate triggered the violation, keyed by its text. Later passes
     /// propose many of the same candidates again.
@@ -108,8 +108,8 @@ impl ShrinkGoal<'_> {
         let plan = ParsedCase::new(&file)?;
         let mut search = ShrinkSearch { plan, goal: self, proposals: 0, with_other_seeds: false };
         // One pass can create opportunities for another, so repeat until no pass makes progress.
-        // Other seeds are tried last because they multiply the cost of each rejected candidate, and
-        // a smaller test case has fewer candidates.
+        // Other seeds make each rejected candidate several times more expensive, so try them last,
+        // when there are fewer candidates.
         loop {
             while search.pass() {}
             // Rounding the durations may make more steps redundant.
@@ -128,8 +128,8 @@ impl ShrinkGoal<'_> {
         Some(Shrunk { file: plan.file(), proposals, cause, versions })
     }
 
-    /// Tries a few seeds and returns a copy of `file` with the first seed that triggers the
-    /// violation. Returns `None` if no seed does, or if the violation then has a different cause.
+    /// Tries a few seeds, and returns a copy of `file` with the first one that triggers the
+    /// violation. Returns `None` if none does, or if that seed triggers it for a different reason.
     fn with_some_seed(self, file: &ScenarioFile) -> Option<ScenarioFile> {
         let found = with_few_seeds(file).find(|file| self.violates(file))?;
         self.keeps_its_cause(&found).then_some(found)
@@ -147,8 +147,8 @@ impl ShrinkGoal<'_> {
                 || self.passes_without(file, trial::without_changed_rules))
     }
 
-    /// Returns true if `without` finds nothing to remove from `file`, or if the modified file
-    /// passes with each of a few seeds.
+    /// Applies `without` to `file`, and returns true if the result passes with several seeds. Also
+    /// returns true if there was nothing to remove.
     fn passes_without(
         self,
         file: &ScenarioFile,
@@ -187,8 +187,8 @@ struct ShrinkSearch<'a> {
 }
 
 impl ShrinkSearch<'_> {
-    /// Runs every pass once, starting with the passes that speed up later runs the most. Returns
-    /// true if any candidate was accepted.
+    /// Runs each pass once. The passes that save the most simulation time go first. Returns true if
+    /// any candidate was accepted.
     fn pass(&mut self) -> bool {
         let mut is_smaller = self.accept_first(settings::without_clients(&self.plan));
         is_smaller |= self.drop_steps();
@@ -222,8 +222,8 @@ impl ShrinkSearch<'_> {
         is_smaller
     }
 
-    /// Removes chunks of steps, starting with half of the script and halving the chunk size down to
-    /// one.
+    /// Removes chunks of steps. The chunk size starts at half the script and is halved until it
+    /// reaches one.
     fn drop_steps(&mut self) -> bool {
         let mut is_smaller = false;
         let mut size = self.plan.steps.len().div_ceil(2);

@@ -99,7 +99,7 @@ mod tests {
     use crate::fuzz::shrink::candidate::ParsedStep;
     use crate::fuzz::shrink::tests::{read, read_on};
 
-    /// Rewrites a step for a six-node cluster after removing its second shard.
+    /// Returns the step as it would read with the second shard of a six-node cluster removed.
     fn shrunk(line: &str) -> Option<String> {
         let (plan, _) = read(line);
         let size = ClusterSize { masters: 2, replicas: 1 };

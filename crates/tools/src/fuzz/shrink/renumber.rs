@@ -11,9 +11,8 @@ use sim_scenario::file::ScenarioFile;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget};
 use sim_scenario::step::{Command, Entry, LetValue, Pattern, Renaming, Selector, ShownFile, Step};
 
-/// Returns a copy of `plan` with new settings, in which the nodes are renumbered by `moved`.
-/// `change` is called on each step to make any further adjustments. Returns `None` if the settings
-/// are invalid.
+/// Returns a copy of `plan` with new settings, renumbering the nodes according to `moved`. `change`
+/// can make further adjustments to each step. Returns `None` if the settings are invalid.
 pub(super) fn with_settings(
     plan: &ParsedCase,
     settings: ScenarioFile,
@@ -23,7 +22,7 @@ pub(super) fn with_settings(
     plan.with_settings(settings, |step, now| {
         let Some(before) = &step.entry else { return Some(step.clone()) };
         let renamed = change(entry(before, &Renaming { before: &plan.roster, now, moved })?);
-        // Keep the original text if neither the step nor the names of its nodes have changed.
+        // Keep the original text if the step and its node names are unchanged.
         let is_same = renamed == *before
             && renamed.short_line(now).ok() == before.short_line(&plan.roster).ok();
         if is_same { Some(step.clone()) } else { ParsedStep::of(renamed, now) }
@@ -213,7 +212,7 @@ mod tests {
     use super::*;
     use crate::fuzz::shrink::tests::read;
 
-    /// Rewrites a step after removing node 7001 and shifting the later nodes down.
+    /// Returns the step as it would read with node 7001 removed and the later nodes renumbered.
     fn shrunk(line: &str) -> Option<String> {
         let (plan, step) = read(line);
         let moved = |NodeNo(node)| (node != 1).then(|| NodeNo(node - u32::from(node > 1)));

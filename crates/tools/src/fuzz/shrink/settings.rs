@@ -6,7 +6,7 @@ use sim_scenario::file::{ClusterTable, Directive};
 use sim_scenario::located::Located;
 use sim_scenario::step::Step;
 
-/// Returns a candidate without workloads, or no candidates if the test case has no workloads.
+/// Returns a candidate with the workloads removed, if the test case has any.
 pub(super) fn without_clients(plan: &ParsedCase) -> Vec<ParsedCase> {
     let mut without = plan.clone();
     without.settings.workload.clear();
@@ -15,8 +15,8 @@ pub(super) fn without_clients(plan: &ParsedCase) -> Vec<ParsedCase> {
     has_any.then_some(without).into_iter().collect()
 }
 
-/// Returns one candidate for each setting that can be removed or simplified, preceded by a
-/// candidate that applies all of those changes at once.
+/// Returns one candidate for each setting that can be removed or simplified. An extra candidate at
+/// the front applies all of these changes at once.
 pub(super) fn simpler(plan: &ParsedCase) -> Vec<ParsedCase> {
     let mut simplest = plan.clone();
     let mut simpler = Vec::new();

@@ -27,9 +27,8 @@ pub(super) fn simpler(entry: &Entry) -> Vec<Entry> {
     all
 }
 
-/// Returns simpler alternatives to a duration. The duration is first rounded up and down to each
-/// coarser unit, starting with the coarsest. These are followed by shorter durations in the current
-/// unit.
+/// Returns simpler alternatives to a duration. Values rounded to a coarser unit come first,
+/// starting with the coarsest unit. Shorter values in the same unit come last.
 fn simpler_spans(time: Span) -> Vec<Span> {
     const GRAINS: [u64; 7] = [10_000_000, 5_000_000, 1_000_000, 500_000, 100_000, 10_000, 1_000];
     let grain_of =

@@ -33,7 +33,7 @@ const LINE_BYTES_MAX: usize = 4_000;
 /// How redis-cli interprets the lines on its standard input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CliInput {
-    /// Commands of an interactive session.
+    /// Commands typed in an interactive session.
     Commands,
     /// Answers to prompts, or the argument of `-x`.
     Data,

@@ -1,4 +1,4 @@
-//! The commands that a real server may receive.
+//! The commands allowed on a real server.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -41,7 +41,7 @@ const UNRESTRICTED: &str = "
     psubscribe publish punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe
 ";
 
-/// Container commands and their allowed subcommands, besides HELP.
+/// Container commands and their allowed subcommands. HELP is always allowed.
 const SUBCOMMANDS: [(&str, &str); 16] = [
     ("acl", "cat deluser dryrun genpass getuser list log setuser users whoami"),
     (
@@ -82,7 +82,7 @@ const SUBCOMMANDS: [(&str, &str); 16] = [
 const SCRIPTS: &str = "eval eval_ro evalsha evalsha_ro fcall fcall_ro";
 
 impl Allowlist {
-    /// Returns true if the command is allowed with any arguments.
+    /// Returns true if the command is allowed regardless of its arguments.
     #[must_use]
     pub fn is_unrestricted(name: &[u8]) -> bool {
         // Cache the set, since workloads call this for every command.
@@ -114,7 +114,7 @@ impl Allowlist {
             ("replicaof" | "slaveof" | "migrate", [host, port, ..]) => {
                 self.host_and_port(host, port).map(drop)
             }
-            // The server replies with an arity error.
+            // Safe to allow, because the server rejects these with an arity error.
             ("replicaof" | "slaveof" | "migrate", _) => Ok(()),
             ("failover", options) => options.windows(3).try_for_each(|option| match option {
                 [to, host, port] if to.eq_ignore_ascii_case("to") => {

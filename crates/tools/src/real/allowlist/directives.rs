@@ -1,4 +1,4 @@
-//! The directives that a real server may receive, in redis.conf or through CONFIG SET.
+//! The directives allowed on a real server, in redis.conf or through CONFIG SET.
 
 use crate::real::allowlist::{Allowlist, NotAllowed, check_printable, is_listed};
 use sim_engine::codec::split_args;
@@ -87,7 +87,7 @@ const FILE_NAMES: [(&str, &str); 4] = [
     ("backupdirname", ""),
 ];
 
-/// Directives that are specific to the machine for which a configuration was written.
+/// Machine-specific directives.
 const SET_BY_THE_RUN: &str = "
     aclfile bind bind-source-addr cluster-announce-bus-port cluster-announce-ip cluster-announce-port cluster-config-file
     cluster-port daemonize dir enable-debug-command logfile pidfile port supervised unixsocket unixsocketgroup

@@ -26,7 +26,7 @@ pub use directives::is_set_by_the_run;
 use crate::real::ports::BUS_OFFSET;
 use sim_store::id::Endpoint;
 
-/// The rules that determine which input may be passed to the real processes of a run.
+/// Decides which input may be passed to a run's real processes.
 #[derive(Debug, Clone, Default)]
 pub struct Allowlist {
     /// The client addresses of the run's nodes.
@@ -39,7 +39,7 @@ pub struct Allowlist {
 pub struct NotAllowed {
     /// The refused command, directive, option or address.
     pub subject: String,
-    /// The reason for the refusal, or an alternative that is allowed.
+    /// Why the input was refused, or what to use instead.
     pub reason: String,
 }
 

@@ -1,5 +1,5 @@
-//! Checks the nodes.conf that a real server starts with. This is necessary because the server
-//! connects to every address in that file.
+//! Checks a real server's initial nodes.conf, because the server connects to every address in that
+//! file.
 
 use crate::real::allowlist::{Allowlist, NotAllowed, check_printable, is_listed};
 use sim_engine::codec::split_args;
@@ -29,8 +29,8 @@ impl Allowlist {
         let mut fields = address.split(',');
         let address = fields.next().unwrap_or_default();
         match parse_endpoint(address) {
-            // Entries without an IP are safe in two cases. A node overwrites the ports in its own
-            // entry at startup, and it cannot connect to a peer that has no address.
+            // An entry without an IP is safe in two cases: the node's own entry, whose ports are
+            // overwritten at startup, and a peer with no address, which cannot be contacted.
             Some(Endpoint { ip: None, port, cport, .. })
                 if is_myself || (port, cport) == (0, 0) => {}
             Some(endpoint) if endpoint.ip.is_some() => self.endpoint(endpoint)?,

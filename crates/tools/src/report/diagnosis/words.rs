@@ -248,7 +248,7 @@ impl DiagnosisReport<'_> {
         }
     }
 
-    /// Describes the replicas of `masters` that have automatic failover disabled.
+    /// Returns a message naming the replicas of `masters` that have automatic failover disabled.
     fn describe_nofailover(&self, masters: &[NodeId]) -> String {
         let replicas = self.diagnosis.held_back(masters);
         let has = if replicas.len() == 1 { "has" } else { "have" };

@@ -26,7 +26,7 @@ pub struct FuzzReport<'a> {
 }
 
 impl FuzzReport<'_> {
-    /// Returns the most severe kind of invariant violated by a new finding.
+    /// Returns the most severe invariant kind among the new findings.
     #[must_use]
     pub fn worst_new(&self) -> Option<invariants::InvariantKind> {
         let new = self.findings.iter().filter(|finding| is_new(finding));
@@ -100,7 +100,7 @@ impl FuzzReport<'_> {
         }
     }
 
-    /// Reports coverage gaps, so that an absence of findings is not mistaken for safety.
+    /// Reports coverage gaps, so that a lack of findings is not mistaken for proof of correctness.
     fn coverage_gaps(&self, out: &mut dyn io::Write) -> io::Result<()> {
         let done = |kind: &FaultKind| self.tally.kinds.contains_key(&kind.in_a_script());
         let never: Vec<&str> =

@@ -73,7 +73,7 @@ fn entry(out: &mut String, tally: &Tally, finding: &Finding) {
     );
 }
 
-/// Plots the number of distinct signatures against the seed at which each first occurred.
+/// Plots the cumulative number of distinct signatures by seed.
 fn growth(tally: &Tally) -> String {
     const SIZE: (f64, f64) = (800.0, 160.0);
     let mut first: Vec<u64> = tally.broken.values().filter_map(|hits| hits.first).collect();

@@ -43,8 +43,7 @@ fn header(broken: &Signature, explanation: &ViolationExplanation) -> String {
     header
 }
 
-/// Renders the files for a finding. `hits` is the number of test cases in which the finding's
-/// signature occurred, and `plans` is the total number of test cases.
+/// Renders the files for a finding whose signature occurred in `hits` out of `plans` test cases.
 #[must_use]
 pub fn explained(finding: &Finding, (hits, plans): (u64, u64)) -> Replay {
     let file = &finding.shrunk.file;

@@ -194,7 +194,7 @@ impl WhatifReport<'_> {
         wrapped(out, "", &text)
     }
 
-    /// Returns the names of the failed nodes, with the matching verb and possessive pronoun.
+    /// Returns the names of the failed nodes, along with `is` and `its`, or `are` and `their`.
     fn failed_nodes(&self) -> (String, &'static str, &'static str) {
         let plan = &self.answer.plan;
         let absent = plan.absent();

@@ -1,5 +1,4 @@
-//! The summary table that shows the result of applying a fault to each host, zone or master. Rows
-//! are sorted by severity.
+//! The summary table for a fault applied to each host, zone or master. Rows are sorted by severity.
 
 use std::cmp::Reverse;
 use std::io::{self, Write};
@@ -17,7 +16,7 @@ use sim_store::time::Span;
 
 /// The number of rows shown when the table is truncated.
 const ROWS_MAX: usize = 8;
-/// The table cell for a cluster that does not recover.
+/// The cell text shown when the cluster does not recover.
 const NO: &str = "NO";
 
 /// The headline for a cluster that is down before any fault is injected.
@@ -34,7 +33,7 @@ pub struct WhatifCaseResult {
 /// The results of applying a fault to each host, zone or master.
 #[derive(Debug)]
 pub struct Cases<'a> {
-    /// The noun for one case, such as `host`.
+    /// What each case represents, such as `host`.
     pub kind: &'a str,
     pub tried: &'a [WhatifCaseResult],
     /// An example command that shows the full report for a single case.
@@ -48,9 +47,8 @@ impl Answer {
         all.filter(|&shard| !self.trial.always_serves(&[shard])).collect()
     }
 
-    /// Returns the most affected shards. If any shards never recover, those are returned.
-    /// Otherwise, this returns the shards that were hit directly. The remaining shards are included
-    /// too if their outage is more than half as long.
+    /// Returns the shards that never recover, if there are any. Otherwise returns the shards that
+    /// were hit directly, plus the other shards if their outage is more than half as long.
     pub(super) fn most_affected(&self) -> Vec<usize> {
         let unserved = self.unserved();
         if !unserved.is_empty() {
@@ -260,7 +258,7 @@ impl CaseColumns {
     }
 }
 
-/// Returns true if, in every case, the cluster was already down before the fault.
+/// Returns true if every case started with the cluster already down.
 #[must_use]
 pub fn is_down_already(tried: &[WhatifCaseResult]) -> bool {
     tried.iter().all(|tried| tried.answer.verdict == FaultOutcome::DownAlready)

@@ -208,8 +208,7 @@ impl WhatifReport<'_> {
             let timeout = Span::millis(node.config.node_timeout.0.unsigned_abs());
             assumed.push(format!("node timeout {}", approx_duration(timeout)));
         }
-        // Omit this assumption for a partition, to leave room for the more relevant assumptions
-        // below.
+        // Omit this assumption for partitions, to leave room for the more relevant ones below.
         if self.answer.cut.is_none() && !is_configured("cluster-require-full-coverage") {
             assumed.push("full coverage required".to_owned());
         }
@@ -230,8 +229,8 @@ impl WhatifReport<'_> {
     }
 }
 
-/// Returns display names for `nodes`. If a host has several nodes and all of them are included, the
-/// host's name is used in their place.
+/// Returns display names for `nodes`. If the list covers every node on a multi-node host, the
+/// host's name is used instead.
 fn display_names(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
     let ip = |node| plan.roster.address(node).ip();
     let is_whole = |node: NodeNo| {

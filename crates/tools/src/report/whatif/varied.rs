@@ -24,14 +24,13 @@ const NAME_MAX: usize = 14;
 /// The maximum width of the value column, which is enough for a rule name.
 const VALUE_MAX: usize = 30;
 
-/// The results of one fault for several values of a setting.
+/// The results of simulating one fault with several values of a setting.
 #[derive(Debug)]
 pub struct Varied<'a> {
     pub key: &'a str,
     /// One result per value.
     pub tried: &'a [WhatifCaseResult],
-    /// For each node timeout, the number of runs in which a 4 s stall caused a failover, and the
-    /// total number of runs.
+    /// For each node timeout, how often a 4 s stall caused a failover, as (failovers, runs).
     pub hasty: &'a [Option<(usize, usize)>],
 }
 

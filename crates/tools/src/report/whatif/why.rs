@@ -59,7 +59,7 @@ impl WhatifReport<'_> {
         let promoted: Vec<NodeNo> = hit.iter().filter_map(|&shard| trial.promoted(shard)).collect();
         let (all, left) = (hit.len() + others.len(), others.len());
         if !promoted.is_empty() && promoted.len() == hit.len() {
-            // A failover only takes longer than this if there was temporarily no quorum of masters.
+            // A failover only takes longer than this if the quorum was temporarily lost.
             let failover_limit = self.answer.node_timeout().times(2) + Span::secs(10);
             if trial.outage(hit).median() > failover_limit {
                 let text = "Failover is delayed until enough masters are back to form a quorum.";
@@ -131,7 +131,7 @@ pub fn down_already(
     Ok(is_down)
 }
 
-/// Writes the cause and the fix of each current outage. Returns true if there was at least one.
+/// Writes the cause and fix for each current outage. Returns true if there were any.
 fn outages(diagnosis: &Diagnosis, out: &mut WrappingWriter<'_>) -> io::Result<bool> {
     let findings = diagnosis.outages();
     let report = DiagnosisReport { diagnosis, findings: &findings };
@@ -144,7 +144,7 @@ fn outages(diagnosis: &Diagnosis, out: &mut WrappingWriter<'_>) -> io::Result<bo
     Ok(!findings.is_empty())
 }
 
-/// Writes all the reasons why no failover happens while the nodes in `down` are unavailable.
+/// Writes every reason that prevents a failover while the nodes in `down` are unavailable.
 fn explain_no_failover(
     plan: &Plan,
     reason: &Reason,

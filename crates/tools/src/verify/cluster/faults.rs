@@ -58,7 +58,7 @@ impl RealCluster<'_> {
     }
 
     /// Returns true if a process has stopped responding, for example after SHUTDOWN or DEBUG
-    /// SEGFAULT. Such a process is also marked as crashing.
+    /// SEGFAULT. If so, also marks it as crashing.
     pub(in crate::verify) fn is_exiting(&mut self, node: NodeNo) -> bool {
         if self.status(node) == ProcessStatus::Running && !self.servers[node.index()].is_ready() {
             self.enter(node, ProcessStatus::Crashing);

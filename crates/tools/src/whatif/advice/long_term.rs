@@ -1,5 +1,4 @@
-//! Changes to the topology or configuration that would reduce the impact of the same fault in
-//! future.
+//! Topology or configuration changes that would reduce the impact if the fault happened again.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -16,7 +15,7 @@ use sim_store::rules::majority;
 use sim_store::slot::{SLOTS, Slot};
 use sim_store::time::Span;
 
-/// A wait that lets a change propagate before the fault is injected.
+/// The delay that lets a change propagate before the fault is injected.
 const SETTLE_WAIT: Step = Step::wait(Span::secs(10));
 
 impl Advisor<'_> {
@@ -41,9 +40,8 @@ impl Advisor<'_> {
         trial.always_recovered().then_some(Advice::SpreadSlots(entry_node))
     }
 
-    /// Tries failing over some masters in advance, so that the cluster keeps its quorum during the
-    /// fault. As few masters as possible are failed over. This does not apply if the fault hits
-    /// only one master.
+    /// Tries failing over as few masters as possible in advance, so that the cluster keeps its
+    /// quorum during the fault. Does not apply if only one master fails.
     pub(super) fn move_masters(&self, of: usize) -> Option<Advice> {
         let hit = self.answer.hit.iter().map(|&shard| &self.plan().masters[shard]);
         let dead = hit.clone().filter(|master| self.is_down(master.node)).count();
@@ -61,8 +59,8 @@ impl Advisor<'_> {
         trial.always_recovered().then_some(Advice::MoveMasters(replicas))
     }
 
-    /// Tries giving a master a replica on an unaffected host, by moving an existing replica or
-    /// adding a new one.
+    /// Tries placing a replica of the master on an unaffected host, either by moving an existing
+    /// replica or by adding a new one.
     pub(super) fn relocate_replica(&self, masters: &[NodeNo]) -> Option<Advice> {
         let &[master] = masters else { return None };
         let host = self.least_loaded_host()?;

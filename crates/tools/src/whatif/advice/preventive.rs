@@ -8,7 +8,7 @@ use sim_scenario::step::Step;
 use sim_store::time::Span;
 
 impl Advisor<'_> {
-    /// Tries a manual failover to unaffected replicas before their masters are stopped.
+    /// Tries failing over to unaffected replicas before the masters are stopped.
     pub(super) fn fail_over_first(&self) -> Option<Advice> {
         if !faults::could_be_planned(self.plan()) {
             return None;

@@ -44,8 +44,8 @@ struct HostLoad {
     nodes: Vec<usize>,
     /// The groups on this host, keyed by the interned ID of their master.
     groups: BTreeMap<usize, Group>,
-    /// The groups that violate anti-affinity, in the order of redis-cli's hash table. This is a
-    /// cache, and is `None` when stale.
+    /// A cache of the groups that violate anti-affinity, in redis-cli's hash table order. `None` if
+    /// stale.
     offending: Option<Vec<usize>>,
 }
 
@@ -69,7 +69,7 @@ impl Group {
         self.cost() > 0 && !self.replicas.is_empty()
     }
 
-    /// Returns the group's first node and whether the group contains a badly placed replica. The
+    /// Returns the group's first node and a flag for whether it has a badly placed replica. The
     /// cached list of offending groups depends only on these two values.
     fn cache_key(&self) -> (Option<usize>, bool) {
         let first = self.masters.first().into_iter().chain(self.replicas.first()).min();
@@ -136,8 +136,8 @@ impl Layout {
         hosts.iter_mut().map(|host| host.offending(nodes, hashes).len()).sum()
     }
 
-    /// Returns the first replica in the `number`th offending group. Groups are numbered
-    /// consecutively across all hosts.
+    /// Returns the first replica of the offending group at index `number`. The index runs across
+    /// all hosts.
     pub(super) fn offender(&mut self, mut number: usize) -> usize {
         let Layout { hosts, nodes, hashes, .. } = self;
         for host in hosts {

@@ -83,7 +83,7 @@ impl KeyRule {
     }
 }
 
-/// The permission that a user lacks.
+/// The target of a failed permission check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Forbidden {
     Command,

@@ -71,8 +71,8 @@ fn list(text: &mut Peekable<Chars<'_>>, is_nested: bool) -> Vec<Reply> {
         match character {
             ' ' => {}
             ']' => break,
-            // Top-level lists become sets. Nested lists are key specs and become maps, except that
-            // the `flags` list of a key spec is also a set.
+            // Top-level lists become sets. Nested lists are key specs and become maps. The
+            // exception is a key spec's `flags` list, which is also a set.
             '[' if is_nested && elements.last() != Some(&Reply::bulk("flags")) => {
                 elements.push(Reply::Map(list(text, true)));
             }

@@ -88,8 +88,8 @@ fn execute(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
     }
 }
 
-/// Classifies a subcommand that changes cluster state, for the event log. Returns `None` for any
-/// other subcommand.
+/// Converts a subcommand to an `AdminCommand` for the event log. Returns `None` if the subcommand
+/// does not change cluster state.
 fn order(call: &CommandCall<'_, '_>, subcommand: &str) -> Option<AdminCommand> {
     let node = |at| find(call, at).map(|ix| call.node.bus.table.node(ix));
     let slot = || slots::parse(call.arg(2)).ok();

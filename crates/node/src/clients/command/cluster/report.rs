@@ -72,11 +72,11 @@ fn address(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
 /// Implements CLUSTER LINKS (Redis 7.0). Inbound links are not tracked per peer, so each one
 /// reports the creation time of the matching outbound link.
 pub(super) fn links(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    /// The size in bytes of an empty send queue, which is reported since Redis 7.2.
+    /// The size of an empty send queue in bytes, as reported by Redis 7.2 and later.
     const EMPTY_QUEUE: i64 = 48;
     let queue = if COUNTS_EMPTY_QUEUE.is_in(call.release()) { EMPTY_QUEUE } else { 0 };
     let table = &call.node.bus.table;
-    // In a pre-formed cluster, links report the process start time.
+    // In a pre-formed cluster, use the process start time as the link creation time.
     let started = call.node.process.started;
     let link = |node, direction| {
         Reply::map(vec![

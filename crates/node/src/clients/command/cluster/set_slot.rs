@@ -37,8 +37,8 @@ struct SetSlot {
     until: Option<Millis>,
 }
 
-/// Replicates a valid SETSLOT ahead of executing it and blocks the client, if this version requires
-/// that. Returns `None` if the command should run immediately.
+/// In versions that require it, replicates a valid SETSLOT before executing it and blocks the
+/// client in the meantime. Returns `None` if the command should run immediately.
 pub(in crate::clients::command) fn replicate_setslot_first(
     call: &mut CommandCall<'_, '_>,
 ) -> Option<CommandOutcome> {
@@ -144,7 +144,7 @@ fn other_side(call: &CommandCall<'_, '_>) -> Result<PeerIx, CommandError> {
     must_be_master(call, other)
 }
 
-/// Rejects a replica as the target if `slots-go-to-masters` is enabled.
+/// Returns an error if the target is a replica and `slots-go-to-masters` is enabled.
 fn must_be_master(call: &CommandCall<'_, '_>, node: PeerIx) -> Result<PeerIx, CommandError> {
     let bus = &call.node.bus;
     if bus.table.flags(node).is_replica() && bus.rules.version.has(Rule::SlotsGoToMasters) {

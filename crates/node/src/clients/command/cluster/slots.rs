@@ -47,8 +47,8 @@ pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// A function that parses the slot arguments of a command. If the boolean is true, the slots must
-/// already be assigned. Otherwise they must be unassigned.
+/// Parses a command's slot arguments. The boolean says whether the slots must be assigned (true) or
+/// unassigned (false).
 type SlotArgsParser = fn(&CommandCall<'_, '_>, bool) -> Result<BTreeSet<Slot>, CommandError>;
 
 /// Parses the slot arguments of ADDSLOTS or DELSLOTS. Every slot is validated before any change is
@@ -79,8 +79,8 @@ pub(super) fn ranged(
     Ok(slots)
 }
 
-/// Adds a slot to `slots`. Fails if the slot is a duplicate, or if its assignment state does not
-/// match `assigned`.
+/// Adds a slot to `slots`, rejecting duplicates. The slot must have an owner if `assigned` is true,
+/// and must be unassigned otherwise.
 fn take(
     call: &CommandCall<'_, '_>,
     slots: &mut BTreeSet<Slot>,
@@ -128,8 +128,8 @@ pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: SlotArgsParser) -> C
     Ok(Reply::ok())
 }
 
-/// Rejects a command that would remove a slot that this node has just imported
-/// (`imports-are-defended`). Such a command probably comes from a concurrent reshard or repair.
+/// Prevents a command from removing a recently imported slot (`imports-are-defended`). Such a
+/// command probably comes from a concurrent reshard or repair.
 pub(super) fn check_not_just_imported(
     call: &CommandCall<'_, '_>,
     slot: Slot,

@@ -28,9 +28,11 @@ use sim_store::text::log::Level;
 const SUBJECT: ByRelease<&str> = ByRelease("Lua script", &[(Since::redis(7, 0), "Script")]);
 /// Since Redis 7.0, `math.random` is not reseeded for each run.
 const KEEPS_RANDOM_STATE: Since = Since::redis(7, 0);
-/// Since Redis 7.0, error statistics count only the script's reply, not those of its commands.
+/// Since Redis 7.0, error statistics count only the script's own reply, not errors from the
+/// commands it calls.
 const COUNTS_ERRORS_ONCE: Since = Since::redis(7, 0);
-/// Since Redis 7.2, blocking commands run as if their timeout had expired.
+/// Since Redis 7.2, scripts may call blocking commands, which time out immediately instead of
+/// blocking.
 const ALLOWS_BLOCKING_COMMANDS: Since = Since::redis(7, 2);
 const DETAILED_SLOT_ERRORS: Since = Since::redis(7, 2);
 const UNKNOWN_COMMAND: ByRelease<&str> = ByRelease(
@@ -155,7 +157,7 @@ struct NodeHost<'a, 'c> {
     request: &'a ScriptRequest,
     /// The slot of the keys that the script has accessed so far.
     slot: Option<Slot>,
-    /// The memory budget's count of refusals when the script started.
+    /// The number of refused allocations when the script started.
     refusals: u64,
     processed_bytes: u64,
 }
@@ -245,8 +247,8 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         }
     }
 
-    /// Looks up a command and checks its arity. Returns `None` for a later command that is not
-    /// modelled.
+    /// Looks up a command and checks its arity. Returns `None` if the command was added after Redis
+    /// 6.2 and is not modelled.
     fn find(&self, command: &Args) -> Result<Option<&'static Spec>, String> {
         let release = self.node.config.version.release();
         let Some(spec) = lookup::find_in(&command[0], release) else {

@@ -1,4 +1,4 @@
-//! FCALL, and the parsing of libraries for FUNCTION LOAD.
+//! FCALL and library parsing for FUNCTION LOAD.
 
 use std::sync::Arc;
 

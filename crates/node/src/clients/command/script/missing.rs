@@ -4,12 +4,12 @@ use super::ScriptOrder;
 use crate::clients::command::{CommandCall, CommandError, ControlResult};
 use sim_store::keys::library::LibraryFunction;
 
-/// Accepts every script, because there is no parser to check it with.
+/// Accepts every script, because this build has no Lua parser.
 pub(super) fn check(_: &[u8]) -> Result<(), String> {
     Ok(())
 }
 
-/// Accepts every name. Loading the library fails later anyway.
+/// Accepts every name, since the library will fail to load anyway.
 pub(super) fn is_name(_: &str) -> bool {
     true
 }

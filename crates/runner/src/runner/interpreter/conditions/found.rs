@@ -1,4 +1,4 @@
-//! Describes the actual state of the cluster for the error message of a failed condition.
+//! Describes the actual cluster state when a condition fails.
 //!
 //! A description only states facts, so the same text is correct for a condition and for its
 //! negation.
@@ -13,7 +13,7 @@ use sim_scenario::condition::{Condition, Operand, PEER_STATUSES, PeerStatus};
 use sim_scenario::units::plural;
 use sim_store::slot::Slot;
 
-/// The number of nodes to describe when there is no counterexample.
+/// The number of nodes to describe if none of them fails the condition.
 const DESCRIBED_MAX: usize = 3;
 const NONE_RUNS: &str = "no node is running";
 
@@ -88,8 +88,7 @@ impl WatchedCondition<'_> {
         }
     }
 
-    /// Describes the first subcondition that is false. If all of them hold, describes the first
-    /// few.
+    /// Describes the first false subcondition, or the first few subconditions if they all hold.
     fn describe_parts(&self, view: &dyn ClusterView, condition: &Condition) -> String {
         if let Some(unmet) = self.unmet(view, condition) {
             return self.describe(view, unmet);
@@ -123,8 +122,8 @@ impl WatchedCondition<'_> {
         )
     }
 
-    /// Describes the first slot whose owner the nodes disagree on. If there is no such slot, lists
-    /// the nodes that agree.
+    /// Describes the first slot with a disputed owner. If there is none, lists the nodes that
+    /// agree.
     fn describe_agreement(&self, view: &dyn ClusterView) -> String {
         let (names, nodes): (Vec<String>, Vec<NodeNo>) = self.running(view).unzip();
         let differs = |slot: &Slot| {
@@ -144,8 +143,8 @@ impl WatchedCondition<'_> {
         self.plan.roster.members().filter(answers).map(|node| (self.plan.name(node), node))
     }
 
-    /// Groups the running nodes by the value that `answer_of` returns. `words` formats that value,
-    /// and its second argument is true if the group has more than one node.
+    /// Groups the running nodes by the result of `answer_of`. `words` formats each result, and
+    /// takes a flag that selects the plural form.
     fn tally<T: PartialEq>(
         &self,
         view: &dyn ClusterView,

@@ -192,7 +192,7 @@ proptest! {
     }
 }
 
-/// Returns a schedule with each process fault, a partition and a cut.
+/// Returns a schedule that contains every kind of process fault, a partition and a cut.
 fn schedule() -> Schedule {
     let (a, b) = (NodeNo(0), NodeNo(1));
     let processes = [

@@ -35,7 +35,7 @@ fn roster_of(plan: &Plan) -> Roster {
     roster
 }
 
-/// Returns the parts of a step that do not depend on its source location.
+/// Returns a step's fields without its source location.
 fn without_span(
     planned: &PlannedStep,
 ) -> (Vec<String>, Option<Time>, Option<Span>, Option<Span>, Step) {
