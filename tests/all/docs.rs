@@ -46,7 +46,7 @@ fn released_topics_show_the_matching_section() {
         ("timing", "abort after"),
         ("names", "let victim"),
         ("environment", "sync-takes"),
-        ("terminal", "There is no shell"),
+        ("terminal", "not run by a real shell"),
         ("testing snapshots", "Snapshot files"),
         ("safety", "--deny-outside-files"),
         ("workloads workload", "lost-by-failover"),

@@ -472,7 +472,7 @@ fn unsupported_command_is_reported_before_the_run() {
     assert_eq!(
         of("6.2.3", shards).unwrap().notes,
         [
-            "words.toml:10: `cluster shards` will fail: it is only available in Redis 7.0 and later, and in Valkey, and 7001 runs Redis 6.2.3"
+            "words.toml:10: `cluster shards` will fail because 7001 runs Redis 6.2.3; it is only available in Redis 7.0 and later, and in Valkey"
         ]
     );
     let refused = |version, step| of(version, step).unwrap_err().render();

@@ -9,6 +9,7 @@ pub mod allowlist;
 pub mod checked;
 pub mod child;
 pub mod client;
+mod compat;
 pub mod group;
 pub mod network;
 pub mod ports;
