@@ -110,7 +110,7 @@ class State {
     CHANGES[event.is]?.(this, event);
   }
 
-  // Advances the state to the end of the first `count` events.
+  // Advances the state past the first `count` events.
   advance(count) {
     while (this.applied < count) this.apply(EVENTS[this.applied++]);
   }

@@ -28,7 +28,7 @@ pub(super) enum PageEventKind {
     Typed {
         text: String,
     },
-    /// A disk, clock or network fault that is shown only as text.
+    /// A disk, clock or network fault. The page describes it in text but does not draw it.
     Fault {
         text: String,
     },
@@ -78,8 +78,8 @@ pub(super) enum PageEventKind {
         about: u32,
     },
     /// The node marked a peer as FAIL. `by` is the sender of the FAIL message, or `None` if the
-    /// node reached the quorum itself. `missed` lists the nodes that do not receive its broadcast
-    /// in time.
+    /// node collected enough failure reports itself. `missed` lists the nodes that did not receive
+    /// the broadcast in time.
     Fail {
         node: u32,
         about: u32,

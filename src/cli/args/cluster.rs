@@ -27,7 +27,8 @@ pub(in crate::cli) struct WhatifArgs {
     pub(in crate::cli) nodes: PathBuf,
 
     /// The faults to simulate, for example `kill host 10.0.0.5` or `partition zone a | rest`. Use
-    /// `each host`, `each zone` or `each master` to test them one at a time.
+    /// `each host`, `each zone` or `each master` to apply the fault to each host, zone or master in
+    /// turn.
     #[arg(value_name = "FAULT", required = true)]
     pub(in crate::cli) faults: Vec<String>,
 
@@ -36,7 +37,7 @@ pub(in crate::cli) struct WhatifArgs {
     #[arg(long, value_name = "KEY=A,B,C")]
     pub(in crate::cli) vary: Option<String>,
 
-    /// Disable one version rule at a time to find out which rules affect the result.
+    /// Disable each version-specific behaviour in turn to see which ones affect the result.
     #[arg(long, conflicts_with = "vary")]
     pub(in crate::cli) without_each: bool,
 

@@ -125,7 +125,7 @@ pub(super) struct LessonArgs {
     #[arg(long = "as", value_name = "VERSION", requires = "lesson")]
     pub(super) version: Option<String>,
 
-    /// The number of runs per statistic. Use 0 to skip statistics.
+    /// The number of runs used to compute statistics. Use 0 to skip statistics.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     pub(super) runs: u32,
 

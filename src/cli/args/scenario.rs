@@ -153,8 +153,8 @@ pub(in crate::cli) struct PageArgs {
     #[arg(long, short, value_name = "FILE")]
     pub(in crate::cli) output: PathBuf,
 
-    /// Show a second run side by side. Pass another scenario file, or an override such as `seed=2`
-    /// or `config.cluster-node-timeout=5000`.
+    /// Show a second run alongside the first. Pass another scenario file, or an override such as
+    /// `seed=2` or `config.cluster-node-timeout=5000`.
     #[arg(long, value_name = "FILE|KEY=VALUE")]
     pub(in crate::cli) beside: Option<String>,
 

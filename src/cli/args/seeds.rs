@@ -49,7 +49,7 @@ pub(in crate::cli) struct SweepArgs {
     #[arg(long, value_name = "KEY=A,B,C")]
     pub(in crate::cli) vary: Option<String>,
 
-    /// Disable one version rule at a time to find out which rules affect the result.
+    /// Disable each version-specific behaviour in turn to see which ones affect the result.
     #[arg(long, conflicts_with = "vary")]
     pub(in crate::cli) without_each: bool,
 }
@@ -76,7 +76,8 @@ pub(in crate::cli) enum FuzzAction {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SearchArgs {
-    /// A scenario that provides the cluster, settings and workloads. Only the faults are generated.
+    /// A scenario that provides the cluster, settings and workloads. The fuzzer generates only the
+    /// faults.
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) scenario: Option<PathBuf>,
 
@@ -94,13 +95,12 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// Use `known` to enable the fixes for all known protocol bugs, so that only new bugs are
-    /// reported.
+    /// Exclude known protocol bugs from the search, so that only new bugs are reported.
     #[arg(long, value_name = "WEAKNESSES", value_parser = ["known"])]
     pub(in crate::cli) without: Option<String>,
 
-    /// Toggle one version rule at a time and report how many violations it fixes or introduces.
-    /// Uses the first 200 test cases unless `--seeds` is given.
+    /// Toggle each version-specific behaviour in turn and report how many violations each change
+    /// fixes or introduces. Uses the first 200 test cases unless `--seeds` is given.
     #[arg(long, conflicts_with_all = ["time", "out", "shard"])]
     pub(in crate::cli) with_each: bool,
 
@@ -127,8 +127,9 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_name = "PROGRAM", requires = "out")]
     pub(in crate::cli) server: Vec<PathBuf>,
 
-    /// Split the seeds into shards and run only one, for example `0/4` for the first of four. With
-    /// `/4`, the index is read from HQ_TASK_ID, SLURM_ARRAY_TASK_ID or JOB_COMPLETION_INDEX.
+    /// Split the seeds into shards and run only one, for example `0/4` for the first of four. If
+    /// the index is omitted (`/4`), it is read from HQ_TASK_ID, SLURM_ARRAY_TASK_ID or
+    /// JOB_COMPLETION_INDEX.
     #[arg(long, value_name = "I/N")]
     pub(in crate::cli) shard: Option<String>,
 }

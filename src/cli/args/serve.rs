@@ -16,8 +16,8 @@ pub(in crate::cli) struct ServeArgs {
     #[arg(long, value_name = "N")]
     pub(in crate::cli) port: Option<u16>,
 
-    /// The control port, which accepts steps such as `SIM kill 7002` [default: the first node's
-    /// port minus 1].
+    /// The control port, which accepts steps such as `SIM kill 7002` [default: one below the first
+    /// node's port].
     #[arg(long, value_name = "N")]
     pub(in crate::cli) control: Option<u16>,
 
@@ -63,6 +63,6 @@ pub(in crate::cli) enum ServeSpeed {
     Real,
     /// As fast as possible.
     Max,
-    /// Advance time only during `SIM wait`.
+    /// Paused, except during `SIM wait`.
     Step,
 }

@@ -60,8 +60,8 @@ fn rare_and_competing_causes_are_attributed() {
         ("old_message_hides_a_master", "+old-roles-are-dropped"),
         // Broadcasting the role change immediately would also fix this.
         ("own_messages", "+own-messages-are-dropped"),
-        // A shorter cooldown between votes would also fix this, because the candidate would reach
-        // the quorum in time.
+        // A shorter cooldown between votes would also fix this, because the candidate would get a
+        // majority in time.
         ("vote_from_before_a_restart", "+votes-need-a-request"),
         // About one seed in twenty triggers this violation through a different cause.
         ("replica_of_a_dead_node", "+old-roles-are-dropped"),

@@ -49,7 +49,7 @@ fn nodes_that_cannot_be_reached_3_3() {
 
 #[test]
 fn nodes_that_do_not_agree_3_6() {
-    // The owner has deleted the slot, but its peers have not noticed.
+    // The owner has unassigned the slot, but its peers have not noticed.
     for (name, owner, slot) in [
         ("check-nodes-disagree", 21712, 700),
         ("check-problems-color-xterm", 21726, 16_383),

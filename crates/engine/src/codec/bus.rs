@@ -284,7 +284,7 @@ impl<'a> FieldReader<'a> {
         let number = self.u16()?;
         let kind = match usize::from(number) {
             MessageType::COUNT => Some(MessageType::Module),
-            // Module messages have no known format, so their type number is rejected.
+            // Module messages have no known format, so they are rejected.
             number => MessageType::ALL[..MessageType::Module as usize].get(number).copied(),
         };
         let kind = kind.ok_or(WireError::UnknownType(number))?;

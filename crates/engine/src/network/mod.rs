@@ -176,7 +176,7 @@ pub enum Attempt {
 /// The parameters of an outgoing connection.
 #[derive(Debug, Clone, Copy)]
 pub struct Dial {
-    /// The connecting side's end of the link.
+    /// The initiator's end of the link.
     pub link: LinkId,
     pub kind: Kind,
     pub from: Site,

@@ -77,7 +77,7 @@ fn hint(
         return suggest_fault(question, fault, word)
             .map(|fault| format!("did you mean `{fault}`?"));
     }
-    // An empty error span means that the fault is incomplete.
+    // An empty span marks the end of the input, so the fault's description is incomplete.
     if word.is_empty() && verb == "partition" {
         return Some(format!(
             "quote the whole fault, for example \"partition host {host} | rest\""

@@ -64,7 +64,7 @@ fn step() -> impl Strategy<Value = HistoryStep> {
     ]
 }
 
-/// A cluster with one write history for the counter and one for the list.
+/// A test cluster that tracks writes to a counter and to a list separately.
 struct HistoryFixture {
     world: World,
     changes: SharedChangeLog,

@@ -61,7 +61,7 @@ pub struct Election {
     pub forces: bool,
     /// The epoch in which votes were requested (`failover_auth_epoch`).
     pub epoch: Epoch,
-    /// The reason why the last failover attempt could not proceed (`cant_failover_reason`).
+    /// Why the last failover attempt could not proceed. Redis calls this `cant_failover_reason`.
     pub obstacle: Option<CantFailoverReason>,
     /// The Unix time, in seconds, at which the reason was last logged.
     pub obstacle_logged: i64,

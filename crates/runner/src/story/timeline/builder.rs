@@ -57,8 +57,8 @@ pub(in crate::story) struct TimelineBuilder<'s> {
     /// The replica that each master voted for in each epoch.
     votes: BTreeMap<(NodeNo, Epoch), NodeNo>,
     migrated: Option<EventId>,
-    /// Failed slot migrations that already have a row. Both sides report the failure, but it is
-    /// shown only once.
+    /// The failed slot migrations that are already in the timeline. Both sides report each failure,
+    /// but it is shown only once.
     failed_migrations: BTreeSet<(NodeIx, NodeIx)>,
     cuts: Cuts,
     /// If set, rows are built from exactly these events, including events that would normally be

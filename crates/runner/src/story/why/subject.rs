@@ -12,7 +12,7 @@ use sim_scenario::step::Step;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
     Condition(Condition),
-    /// A query, which is true whenever its reply would match the assertion.
+    /// An assertion on the reply to a command.
     Reply(ClientQuery),
 }
 
